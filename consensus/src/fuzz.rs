@@ -35,7 +35,7 @@ use crate::state::command::{Command, CommandEnvelope, ProposalId};
 use crate::state::drop_in::tests::{hold, word};
 use crate::state::entry::{EntryBody, EntryError, LogEntry, StoredMembership};
 use crate::state::holder::HoldRequest;
-use crate::state::proposal_stop::ForeignAttestation;
+use crate::state::proposal_stop::{ForeignAttestation, ProvisionalChange};
 use crate::state::rollup_command::RollupCommand;
 use crate::state::votes::VotePolicy;
 use crate::state::{EntryApplyError, ReplicatedState};
@@ -120,15 +120,19 @@ pub(crate) fn commands() -> Vec<Command> {
         Command::DrainNode { node: word("node-1"), drained: true },
     ];
     commands.extend(further_commands_of_rules_6(held, signature));
+    let foreign = |slot| ForeignAttestation {
+        rollup: SECOND_ROLLUP,
+        evidence: ForeignSignature { duty: Duty { slot: Slot::new(slot), ..held }, root: ROOT, seen: Sighting::Gossip },
+    };
     commands.extend([
         Command::Upgrade { version: RulesVersion::PROPOSAL_STOPS },
-        Command::StopProposals(ForeignAttestation {
-            rollup: SECOND_ROLLUP,
-            evidence: ForeignSignature { duty: Duty { slot: Slot::new(95), ..held }, root: ROOT, seen: Sighting::Gossip },
-        }),
+        Command::StopProposals(foreign(95)),
         Command::ResumeProposals { attester: held.attester, last_seen: Slot::new(95), reason: "gone".to_owned() },
         Command::Upgrade { version: RulesVersion::PLAIN_CANCELLATION },
         Command::Attempt(attempt(4, AttemptContent::PlainCancellation)),
+        Command::Upgrade { version: RulesVersion::LASTING_STOPS },
+        Command::ProvisionalStop(ProvisionalChange::Stop { cause: foreign(96), endpoint: *ROOT.get() }),
+        Command::ProvisionalStop(ProvisionalChange::Refute(foreign(96))),
     ]);
     commands
 }

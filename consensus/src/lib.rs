@@ -112,7 +112,7 @@ pub use state::holder::{
     BoundedText, BoundedTextError, DropInRefusal, HoldRefusal, HoldRequest, Holder, HolderToken, LoginName, NodeId,
 };
 pub use state::one_builder::BuilderRefusal;
-pub use state::proposal_stop::ForeignAttestation;
+pub use state::proposal_stop::{ForeignAttestation, ProvisionalChange};
 pub use state::replay::{ClaimReplay, ReplayRefusal};
 pub use state::rollup::RollupParameters;
 pub use state::rollup_command::RollupCommand;

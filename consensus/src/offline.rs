@@ -126,7 +126,7 @@ impl OfflineLog {
     }
 
     fn export_guard(&self, guard: &Guard, only: Option<&BTreeSet<Address>>) -> Result<Interchange, ExportRefusal> {
-        let mut interchange = Interchange::of(guard, only)?;
+        let mut interchange = self.state.export(guard, only)?;
         if let Some(&slot) = self.highest_slots.get(&interchange.rollup()) {
             interchange.raise_stop_lines(slot);
         }

@@ -226,6 +226,10 @@ impl ReplicatedState {
                 self.stop_proposals(cause, index);
                 StateMachineReply::Guard(GuardReply::Done)
             }
+            Command::ProvisionalStop(change) => {
+                self.change_provisional_stop(change, index);
+                StateMachineReply::Guard(GuardReply::Done)
+            }
             Command::ResumeProposals { attester, last_seen, reason } => {
                 let resumed = self.resume_proposals(*attester, *last_seen, reason, index);
                 StateMachineReply::Guard(resumed.map_or_else(GuardReply::Rejected, |()| GuardReply::Done))

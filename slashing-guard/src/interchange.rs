@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use alloy_primitives::Address;
 use ollin_units::{SigningRoot, Slot};
 
-use crate::{AttesterState, Binding, Duty, Guard, GuardCommand, SetupPhase, Usage};
+use crate::{AttesterState, Binding, Duty, ForeignSignature, Guard, GuardCommand, SetupPhase, Usage};
 
 pub use document::{FORMAT, MAX_BYTES, VERSION};
 pub use error::{ExportRefusal, ImportRefusal, ImportRisk, InterchangeError};
@@ -145,6 +145,14 @@ impl Interchange {
     pub fn raise_stop_lines(&mut self, slot: Slot) {
         for attester_entry in self.attesters.values_mut().filter(|attester_entry| !attester_entry.released) {
             attester_entry.stop_line = attester_entry.stop_line.max(slot);
+        }
+    }
+
+    /// Marks the attester of `evidence` as frozen, if the file has it, and raises its stop line to cover that signature.
+    pub fn note_other_signer(&mut self, evidence: &ForeignSignature) {
+        if let Some(exported) = self.attesters.get_mut(&evidence.duty.attester) {
+            exported.frozen = Some((evidence.duty, evidence.root));
+            exported.stop_line = exported.stop_line.max(evidence.duty.slot);
         }
     }
 

@@ -464,6 +464,9 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::ProposesBesideOtherSigner), rule: "R29", place: "consensus/src/state/proposal_stop.rs", catchers: &[
         Test(Consensus, "state::proposal_stop::tests::a_stopped_key_begins_no_slot_on_any_rollup_but_attests_and_votes", "a block is granted"),
     ] },
+    Exhibit { fault: Switch(Fault::LateClosingEndsStop), rule: "R29", place: "consensus/src/state/proposal_stop.rs", catchers: &[
+        Test(Consensus, "state::proposal_stop::tests::only_a_closing_within_eight_slots_of_its_beginning_ends_a_stop", "a late closing has ended the stop"),
+    ] },
     Exhibit { fault: Switch(Fault::StoppedByOneSource), rule: "R29", place: "node/duties/doppelganger/src/proposal_stop/agreement.rs", catchers: &[
         Test(Evidence, "proposal_stop::agreement::tests::one_host_or_one_endpoint_stops_no_key_unless_the_cluster_has_no_other", "one host stops the key"),
     ] },

@@ -355,6 +355,8 @@ faults! {
     UnprovenSlotFreezes = "unproven-slot-freezes",
     /// a key begins a slot as its proposer although another signer is known to use it
     ProposesBesideOtherSigner = "proposes-beside-other-signer",
+    /// any closing that covers a stop's cause ends the stop, such as the one after a reboot of all hosts
+    LateClosingEndsStop = "late-closing-ends-stop",
     /// the word of one replica or one L1 endpoint stops a key's proposals
     StoppedByOneSource = "stopped-by-one-source",
     /// a wall clock that jumps ahead of the uptime, as after a restore with the memory, is simply followed

@@ -60,8 +60,8 @@ impl SigningLog {
     async fn execute_relayed_request(&self, relayed: RelayedRequest, deadline: Instant) -> Result<(), HoldError> {
         // If no family is declared, some member may still run a release that halts on these commands (R13).
         let family = self.inner.state.read().require_family().map_err(HoldRefusal::from)?;
-        if let RelayedRequest::StopProposals(cause) = relayed {
-            return self.submit_stop(cause, deadline).await;
+        if let Some(command) = self.due_stop_command(&relayed) {
+            return self.inner.writer.submit(submission::stop(command), deadline).await;
         }
         let Some((key, request)) = relayed.into_write() else { return self.confirm_leadership(deadline).await };
         if self.inner.state.read().rollup(key).address().is_none() && key != RollupKey::First {

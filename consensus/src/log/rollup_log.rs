@@ -1,6 +1,6 @@
 //! The signing log's interface for listing, adding and reading the rollups that the cluster serves.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use alloy_primitives::Address;
@@ -86,6 +86,12 @@ impl RollupLog {
         self.guard().attesters().map(|(address, state)| (*address, *state)).collect()
     }
 
+    /// Returns the evidence against each attester that is frozen, or whose proposals are stopped.
+    pub fn signing_elsewhere(&self) -> BTreeMap<Address, ForeignSignature> {
+        let state = self.log.inner.state.read();
+        state.signing_elsewhere(&state.rollup(self.key).guard)
+    }
+
     /// Returns the root and payload that `duty` is bound to.
     pub fn bound(&self, duty: &Duty) -> Option<BoundDuty> {
         self.guard().bound(duty).as_ref().map(BoundDuty::from)
@@ -111,7 +117,8 @@ impl RollupLog {
     /// # Errors
     /// [`ExportRefusal`].
     pub fn export(&self, only: Option<&BTreeSet<Address>>) -> Result<Interchange, ExportRefusal> {
-        Interchange::of(&self.guard(), only)
+        let state = self.log.inner.state.read();
+        state.export(&state.rollup(self.key).guard, only)
     }
 
     /// Raises this rollup's watermark as [`SigningLog::raise_watermark`] describes.

@@ -26,7 +26,7 @@ use std::time::Duration;
 
 use alloy_primitives::Address;
 use futures::future::join_all;
-use ollin_guard::{AttesterState, SetupPhase};
+use ollin_guard::{AttesterState, ForeignSignature, SetupPhase};
 use ollin_link::{ClusterFile, ReplicaAddress, Wire};
 use ollin_planted::{Fault, planted};
 use ollin_protocol::units::{ReplicaId, Slot};
@@ -81,6 +81,8 @@ pub struct RecoveredCluster {
     /// The attesters' states according to the survivor's log. If only the lost replicas knew that an attester was released or
     /// frozen, that is missing here.
     pub attesters: BTreeMap<Address, AttesterState>,
+    /// The evidence against each attester that is frozen, or whose proposals are stopped.
+    pub signing_elsewhere: BTreeMap<Address, ForeignSignature>,
     /// The highest slot in which the survivor's log binds a duty, or `None` if it binds none.
     pub highest_slot: Option<Slot>,
     /// The record count and hash of the survivor's audit trail, which the new cluster continues.
@@ -287,6 +289,7 @@ impl Survivor<'_> {
             last_log: LogIndex::new(held.last.index),
             uncommitted: held.uncommitted,
             attesters: held.state.guard().attesters().map(|(attester, attester_entry)| (*attester, *attester_entry)).collect(),
+            signing_elsewhere: held.state.signing_elsewhere(held.state.guard()),
             highest_slot: held.state.guard().highest_slot(),
             audit: held.state.audit().head(),
             already,

@@ -41,11 +41,13 @@ impl RulesVersion {
     pub const PROPOSAL_STOPS: Self = Self(7);
     /// The version in which an L1 attempt may be a cancellation without a blob, although earlier attempts at its nonce have blobs.
     pub const PLAIN_CANCELLATION: Self = Self(8);
+    /// The version in which a later closing no longer ends a stop of proposals, and a stop may rest on one L1 endpoint provisionally.
+    pub const LASTING_STOPS: Self = Self(9);
     /// The newest version of the previous release. Under older rules, a log only signs and changes its members.
     pub const ASSUMED: Self = Self::PLAIN_CANCELLATION;
     /// A rules version that no release supports, for testing upgrades.
     #[cfg(any(test, feature = "next-rules"))]
-    pub(crate) const NEXT: Self = Self(9);
+    pub(crate) const NEXT: Self = Self(10);
 
     pub const fn get(self) -> u16 {
         self.0
@@ -81,7 +83,7 @@ impl SupportedRules {
     #[cfg(test)]
     pub(crate) const FIRST: Self = Self { oldest: RulesVersion::FIRST, newest: RulesVersion::FIRST };
     /// The rules versions that a release build of this code supports.
-    pub const RELEASED: Self = Self { oldest: RulesVersion::FIRST, newest: RulesVersion::PLAIN_CANCELLATION };
+    pub const RELEASED: Self = Self { oldest: RulesVersion::FIRST, newest: RulesVersion::LASTING_STOPS };
     /// All rules versions that this test build implements, including one that exists only to test upgrades. A replica supports
     /// that extra version only if it is configured with this value.
     #[cfg(any(test, feature = "next-rules"))]
@@ -125,14 +127,14 @@ mod tests {
     #[test]
     fn a_release_supports_every_rules_version_up_to_its_newest() {
         let included =
-            |supported: SupportedRules| (0..=10).filter(|number| supported.includes(RulesVersion(*number))).collect::<Vec<_>>();
+            |supported: SupportedRules| (0..=11).filter(|number| supported.includes(RulesVersion(*number))).collect::<Vec<_>>();
         assert_eq!(
             [SupportedRules::FIRST, SupportedRules::RELEASED, SupportedRules::BUILD].map(included),
-            [vec![1], Vec::from_iter(1..=8), Vec::from_iter(1..=9)]
+            [vec![1], Vec::from_iter(1..=9), Vec::from_iter(1..=10)]
         );
         assert_eq!(
             [SupportedRules::FIRST, SupportedRules::RELEASED].map(|one| one.to_string()),
-            ["version 1", "versions 1 to 8"]
+            ["version 1", "versions 1 to 9"]
         );
     }
 }

@@ -15,7 +15,7 @@ use crate::state::add_rollup::RollupRefusal;
 use crate::state::attempt::{AttemptRefusal, AttemptRequest, NonceOutcome};
 use crate::state::drain::DrainRefusal;
 use crate::state::holder::{DropInRefusal, HoldRefusal, HoldRequest, HolderToken, LoginName, NodeId};
-use crate::state::proposal_stop::ForeignAttestation;
+use crate::state::proposal_stop::{ForeignAttestation, ProvisionalChange};
 use crate::state::rollup::RollupParameters;
 use crate::state::rollup_command::RollupCommand;
 use crate::state::votes::{VotePolicy, VotePolicyRefusal};
@@ -132,6 +132,8 @@ pub enum Command {
     StopProposals(ForeignAttestation),
     /// An operator lets a stopped key propose again. `last_seen` must be the slot of the attestation that has stopped it.
     ResumeProposals { attester: Address, last_seen: Slot, reason: String },
+    /// A stop that rests on one L1 endpoint begins or is refuted. This command needs rules version 9.
+    ProvisionalStop(ProvisionalChange),
 }
 
 /// The result of applying a command to the replicated state.

@@ -9,7 +9,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::primitives::chain::Position;
 use crate::state::holder::{HoldRefusal, HoldRequest, HolderToken, LoginName};
-use crate::state::proposal_stop::ForeignAttestation;
+use crate::state::proposal_stop::{ForeignAttestation, ProvisionalChange};
 use crate::state::rollup_state::RollupKey;
 
 /// The maximum number of relayed requests that can wait in the leader's queue. The same number can be in progress.
@@ -47,6 +47,8 @@ pub(crate) enum RelayedRequest {
     },
     /// Enough replicas and L1 endpoints have shown another signer of a key. It is sent only from rules version 7 on.
     StopProposals(ForeignAttestation),
+    /// A stop that rests on one L1 endpoint begins or is refuted. It is sent only from rules version 9 on.
+    ProvisionalStop(ProvisionalChange),
 }
 
 /// A write to one rollup, with the meaning of the [`RelayedRequest`] of the same name. The position of a variant is part of the
@@ -76,7 +78,7 @@ impl RelayedRequest {
     /// Returns the write that is requested, with its rollup. Returns `None` if the request concerns no single rollup.
     pub(crate) fn into_write(self) -> Option<(RollupKey, RollupRequest)> {
         let request = match self {
-            Self::Position | Self::StopProposals(_) => return None,
+            Self::Position | Self::StopProposals(_) | Self::ProvisionalStop(_) => return None,
             Self::OnRollup { rollup, request } => return Some((RollupKey::Later(rollup), request)),
             Self::Hold(hold) => RollupRequest::Hold(hold, None),
             Self::HoldWithLogin(hold, login) => RollupRequest::Hold(hold, Some(login)),

@@ -23,6 +23,7 @@ use crate::primitives::chain::Position;
 use crate::primitives::checksummed::{self, ChecksummedError};
 use crate::primitives::incarnation::Incarnation;
 use crate::primitives::rules::{RulesVersion, SupportedRules};
+use crate::state::proposal_stop::{ProposalStop, StopOfVersion7};
 
 /// An error from decoding or validating a snapshot of the replicated state.
 #[derive(Debug, thiserror::Error)]
@@ -135,6 +136,10 @@ impl ReplicatedState {
                 (record, self.family, holders, &self.vote_policy, holders.logins(), parameters, later, &self.drained);
             if self.rules < RulesVersion::PROPOSAL_STOPS {
                 checksummed::encode(&of_version_6)
+            } else if self.rules < RulesVersion::LASTING_STOPS {
+                let stops =
+                    BTreeMap::from_iter(self.proposal_stops.iter().map(|(attester, stop)| (attester, stop.to_version_7())));
+                checksummed::encode(&(of_version_6, stops))
             } else {
                 checksummed::encode(&(of_version_6, &self.proposal_stops))
             }
@@ -174,6 +179,11 @@ impl ReplicatedState {
         } else if version < RulesVersion::PROPOSAL_STOPS {
             (record, family, first.holders, vote_policy, first.logins, first.parameters, later, drained) =
                 checksummed::decode(bytes)?;
+        } else if version < RulesVersion::LASTING_STOPS {
+            let stops: BTreeMap<_, StopOfVersion7>;
+            ((record, family, first.holders, vote_policy, first.logins, first.parameters, later, drained), stops) =
+                checksummed::decode(bytes)?;
+            proposal_stops = stops.into_iter().map(|(attester, stop)| (attester, ProposalStop::from_version_7(stop))).collect();
         } else {
             ((record, family, first.holders, vote_policy, first.logins, first.parameters, later, drained), proposal_stops) =
                 checksummed::decode(bytes)?;

@@ -13,7 +13,6 @@ use crate::state::attempt::{AttemptRefusal, AttemptRequest, NonceOutcome};
 use crate::state::command::{Command, StateMachineReply};
 use crate::state::drain::DrainRefusal;
 use crate::state::holder::{DropInRefusal, HoldRefusal, HoldRequest, NodeId};
-use crate::state::proposal_stop::ForeignAttestation;
 use crate::state::rollup::RollupParameters;
 use crate::state::rollup_command::RollupCommand;
 use crate::state::rollup_state::RollupKey;
@@ -103,8 +102,8 @@ pub(crate) fn drain_node(node: NodeId, drained: bool) -> Submission<Result<(), D
     Submission { command: Command::DrainNode { node, drained }, read }
 }
 
-pub(crate) fn stop_proposals(cause: ForeignAttestation) -> Submission<()> {
-    Submission { command: Command::StopProposals(cause), read: |reply| of_guard(reply).map(drop) }
+pub(crate) fn stop(command: Command) -> Submission<()> {
+    Submission { command, read: |reply| of_guard(reply).map(drop) }
 }
 
 fn of_guard(reply: StateMachineReply) -> Option<GuardReply> {

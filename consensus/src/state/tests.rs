@@ -190,14 +190,15 @@ fn a_rules_upgrade_entry_fails_on_an_old_release_and_applies_identically_on_new_
         state.apply_as(SupportedRules::RELEASED, &raise(7, RulesVersion::ROLLUPS), None).unwrap();
         state.apply_as(SupportedRules::RELEASED, &raise(8, RulesVersion::PROPOSAL_STOPS), None).unwrap();
         state.apply_as(SupportedRules::RELEASED, &raise(9, RulesVersion::PLAIN_CANCELLATION), None).unwrap();
+        state.apply_as(SupportedRules::RELEASED, &raise(10, RulesVersion::LASTING_STOPS), None).unwrap();
     }
     let before = old.clone();
-    let stopped = old.apply_as(SupportedRules::RELEASED, &raise(10, RulesVersion::NEXT), None);
-    assert_matches!(stopped, Err(EntryApplyError::Rules { index: 10, version: RulesVersion::NEXT, .. }));
+    let stopped = old.apply_as(SupportedRules::RELEASED, &raise(11, RulesVersion::NEXT), None);
+    assert_matches!(stopped, Err(EntryApplyError::Rules { index: 11, version: RulesVersion::NEXT, .. }));
     assert_eq!(old, before, "it stops before the entry");
     assert_matches!(first, Err(EntryApplyError::Rules { index: 3, .. }), "the first release stops at version 2");
 
-    let raised = new.apply_as(SupportedRules::BUILD, &raise(10, RulesVersion::NEXT), None).unwrap().unwrap();
+    let raised = new.apply_as(SupportedRules::BUILD, &raise(11, RulesVersion::NEXT), None).unwrap().unwrap();
     assert_eq!((raised.reply, new.rules()), (StateMachineReply::Upgraded(RulesVersion::NEXT), RulesVersion::NEXT));
     for again in [RulesVersion::NEXT, RulesVersion::FIRST] {
         let index = new.applied().unwrap().index + 1;
@@ -206,7 +207,7 @@ fn a_rules_upgrade_entry_fails_on_an_old_release_and_applies_identically_on_new_
     }
     let mut other = ReplicatedState::decode(&new.encode()).unwrap();
     for state in [&mut new, &mut other] {
-        state.apply_as(SupportedRules::BUILD, &claim(13, 20), None).unwrap();
+        state.apply_as(SupportedRules::BUILD, &claim(14, 20), None).unwrap();
         assert_eq!(state.guard().floor(), Some(Slot::new(18)), "the rules of the next version");
     }
     assert_eq!(new.encode(), other.encode(), "a snapshot carries the version");
@@ -214,8 +215,8 @@ fn a_rules_upgrade_entry_fails_on_an_old_release_and_applies_identically_on_new_
 
 #[test]
 fn a_snapshot_with_an_unknown_rules_version_is_refused_with_a_version_error() {
-    let unknown = checksummed::encode(&(10_u16, "a form that is not known here"));
-    assert_eq!(ReplicatedState::rules_of(&unknown).map(RulesVersion::get), Ok(10));
+    let unknown = checksummed::encode(&(11_u16, "a form that is not known here"));
+    assert_eq!(ReplicatedState::rules_of(&unknown).map(RulesVersion::get), Ok(11));
     assert_matches!(ReplicatedState::decode(&unknown), Err(StateBytesError::Rules { .. }));
 }
 

@@ -72,7 +72,8 @@ fn command(text: &str) -> Option<Vec<u8>> {
         ["upgrade", "6"] => Command::Upgrade { version: RulesVersion::ROLLUPS },
         ["upgrade", "7"] => Command::Upgrade { version: RulesVersion::PROPOSAL_STOPS },
         ["upgrade", "8"] => Command::Upgrade { version: RulesVersion::PLAIN_CANCELLATION },
-        ["upgrade", "9"] => Command::Upgrade { version: RulesVersion::PLAIN_CANCELLATION.next() },
+        ["upgrade", "9"] => Command::Upgrade { version: RulesVersion::LASTING_STOPS },
+        ["upgrade", "10"] => Command::Upgrade { version: RulesVersion::LASTING_STOPS.next() },
         ["bind", attesters @ ..] => {
             let attesters = attesters.iter().map(|name| named(&ATTESTERS, name)).collect::<Option<Vec<_>>>()?;
             Command::Guard(GuardCommand::Bind(Binding::native(1, Address::ZERO, attesters)))

@@ -22,6 +22,7 @@ pub(super) async fn under_todays_rules() -> Cluster {
         RulesVersion::ROLLUPS,
         RulesVersion::PROPOSAL_STOPS,
         RulesVersion::PLAIN_CANCELLATION,
+        RulesVersion::LASTING_STOPS,
     ] {
         assert_eq!(upgrade(&cluster).await.unwrap().version, version);
     }
@@ -71,7 +72,7 @@ async fn a_log_opens_and_grants_claims_under_every_rules_version() {
 async fn the_rules_version_is_raised_only_when_every_member_supports_it() {
     let mut cluster = under_todays_rules().await;
     let nothing_newer = upgrade(&cluster).await.unwrap();
-    assert_eq!(nothing_newer, Upgraded { version: RulesVersion::PLAIN_CANCELLATION, already: true });
+    assert_eq!(nothing_newer, Upgraded { version: RulesVersion::LASTING_STOPS, already: true });
     for id in [1, 2] {
         restart_with_next_rules(&mut cluster, id).await;
     }
@@ -136,7 +137,7 @@ async fn an_old_release_cannot_start_or_join_after_the_rules_version_is_raised()
     let refused = cluster.start(follower).await.err().expect("the old program goes on");
     assert_matches!(refused, OpenError::Apply { .. });
     let reason = refused.to_string();
-    assert!(reason.contains("raises the rules to version 9") && reason.contains("supports versions 1 to 8"), "{reason}");
+    assert!(reason.contains("raises the rules to version 10") && reason.contains("supports versions 1 to 9"), "{reason}");
     // Wipe the replica and write enough entries that it can catch up only from a snapshot.
     cluster.wipe(follower);
     for slot in 100..150 {
@@ -147,7 +148,7 @@ async fn an_old_release_cannot_start_or_join_after_the_rules_version_is_raised()
     cluster::eventually("a new id", async || cluster.leader().await.change_members(order.clone()).await.ok()).await;
     let old = cluster.start(follower).await.unwrap();
     let reason = old.view().halted.unwrap();
-    assert!(reason.contains("version 9 of the rules is in force") && reason.contains("supports versions 1 to 8"), "{reason}");
+    assert!(reason.contains("version 10 of the rules is in force") && reason.contains("supports versions 1 to 9"), "{reason}");
     drop(old);
     cluster.kill(follower).await;
     cluster.set_rules(follower.get(), SupportedRules::BUILD);

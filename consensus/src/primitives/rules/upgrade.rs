@@ -120,7 +120,7 @@ mod tests {
     #[test]
     fn an_upgrade_is_planned_when_every_member_supports_the_next_rules_version() {
         assert_eq!(plan(&upgrade_context(&[Some(NEW); 4])), Ok(UpgradePlan::Raise(RulesVersion::DROP_IN)));
-        let raised = UpgradeContext { version: RulesVersion::PLAIN_CANCELLATION, ..upgrade_context(&[Some(NEW); 4]) };
+        let raised = UpgradeContext { version: RulesVersion::LASTING_STOPS, ..upgrade_context(&[Some(NEW); 4]) };
         assert_eq!(plan(&raised), Ok(UpgradePlan::Newest));
         assert_eq!(plan(&upgrade_context(&[Some(OLD); 3])), Ok(UpgradePlan::Newest), "there is no newer one here");
     }

@@ -15,10 +15,39 @@ pub(crate) fn foreign(rollup: Address, slot: u64) -> ForeignAttestation {
     ForeignAttestation { rollup, evidence: ForeignSignature { duty: duty(slot), root: root(0xee), seen: Sighting::Gossip } }
 }
 
-fn running() -> ReplicatedState {
-    let mut state = two_rollups();
-    execute(&mut state, Command::Upgrade { version: RulesVersion::PROPOSAL_STOPS });
+fn raise_rules(mut state: ReplicatedState, version: RulesVersion) -> ReplicatedState {
+    while state.rules() < version {
+        let version = state.rules().next();
+        execute(&mut state, Command::Upgrade { version });
+    }
     state
+}
+
+fn running() -> ReplicatedState {
+    raise_rules(two_rollups(), RulesVersion::LASTING_STOPS)
+}
+
+/// Closes all slots up to `slot`, and returns whether the attester's proposals are stopped afterwards, also in a snapshot.
+fn is_stopped_after_closing(mut state: ReplicatedState, slot: u64) -> bool {
+    // A closing adds the look-ahead of one slot.
+    execute(&mut state, Command::Close { slot: Slot::new(slot - 1), settles: Vec::new() });
+    assert_eq!(ReplicatedState::decode(&state.encode()).unwrap().proposal_stops, state.proposal_stops);
+    state.proposal_stop(&ATTESTER).is_some()
+}
+
+/// Applies `change`, and returns the slot of the stop's cause and whether the stop is provisional.
+fn change(state: &mut ReplicatedState, change: ProvisionalChange) -> Option<(u64, bool)> {
+    execute(state, Command::ProvisionalStop(change));
+    let state = ReplicatedState::decode(&state.encode()).unwrap();
+    state.proposal_stop(&ATTESTER).map(|cause| (cause.evidence.duty.slot.get(), !state.provisional_stops().is_empty()))
+}
+
+fn shown_by_one(slot: u64) -> ProvisionalChange {
+    ProvisionalChange::Stop { cause: foreign(FIRST_ROLLUP, slot), endpoint: B256::ZERO }
+}
+
+fn refuted(slot: u64) -> ProvisionalChange {
+    ProvisionalChange::Refute(foreign(FIRST_ROLLUP, slot))
 }
 
 fn stopped_in_slot_20() -> ReplicatedState {
@@ -81,6 +110,60 @@ fn a_closing_of_the_slot_ends_a_stop_for_good_and_a_floor_does_not() {
     let close = |slot| Command::Close { slot: Slot::new(slot), settles: Vec::new() };
     assert_eq!([18, 19].map(|slot| is_stopped_after(close(slot))), [true, false]);
     assert!(is_stopped_after(Command::Guard(GuardCommand::RaiseFloor { slot: Slot::new(30) })));
+}
+
+#[test]
+fn only_a_closing_within_eight_slots_of_its_beginning_ends_a_stop() {
+    let after = |state: &ReplicatedState, slots: [u64; 2]| slots.map(|slot| is_stopped_after_closing(state.clone(), slot));
+    let mut state = stopped_in_slot_20();
+    assert_eq!(after(&state, [28, 29]), [false, true], "a late closing has ended the stop");
+    assert!(stops(&mut state, foreign(FIRST_ROLLUP, 100)));
+    assert_eq!(after(&state, [100, 108]), [true, true], "a signer that attests on has made the stop young");
+
+    // Slot 20 of the first rollup begins with slot 60 of the second.
+    let mut state = running();
+    assert!(stops(&mut state, foreign(SECOND_ROLLUP, 60)));
+    assert_eq!(after(&state, [28, 29]), [false, true], "the slots are those of the first rollup");
+}
+
+#[test]
+fn a_stop_from_older_rules_ends_with_any_closing_until_the_rules_are_raised() {
+    let mut state = raise_rules(two_rollups(), RulesVersion::PLAIN_CANCELLATION);
+    assert!(stops(&mut state, foreign(FIRST_ROLLUP, 20)) && stops(&mut state, foreign(FIRST_ROLLUP, 30)));
+    assert_eq!(change(&mut state, shown_by_one(40)), Some((30, false)));
+    assert_eq!(ReplicatedState::decode(&state.encode()).unwrap().proposal_stops, state.proposal_stops);
+    assert!(!is_stopped_after_closing(state.clone(), 100));
+    assert!(is_stopped_after_closing(raise_rules(state, RulesVersion::LASTING_STOPS), 100));
+}
+
+#[test]
+fn only_a_provisional_stop_can_be_refuted() {
+    let mut state = running();
+    assert_eq!(change(&mut state, shown_by_one(20)), Some((20, true)));
+    assert!(claim(&mut state, RollupKey::First, (70, DutyKind::FIRST_BLOCK), 1).is_err());
+    assert_eq!(change(&mut state, refuted(19)), Some((20, true)));
+    assert_eq!(change(&mut state, refuted(20)), None);
+
+    change(&mut state, shown_by_one(20));
+    assert!(is_stopped_after_closing(state.clone(), 50));
+    execute(&mut state, Command::Close { slot: Slot::new(50), settles: Vec::new() });
+    assert!(stops(&mut state, foreign(FIRST_ROLLUP, 20)));
+    assert_eq!([refuted(20), shown_by_one(60)].map(|one| change(&mut state, one)), [Some((20, false)); 2], "it was confirmed");
+
+    state.resume_proposals(ATTESTER, Slot::new(20), "gone", 0).unwrap();
+    assert_eq!([20, 60].map(|slot| change(&mut state, shown_by_one(slot))), [None, Some((60, true))]);
+    assert_eq!(change(&mut state, refuted(60)), None);
+    assert!(state.is_lifted(&foreign(FIRST_ROLLUP, 20)), "the operator's word is forgotten");
+}
+
+#[test]
+fn a_stopped_key_is_exported_as_frozen_from_every_rollup_even_after_its_release() {
+    let mut state = stopped_in_slot_20();
+    execute(&mut state, Command::Guard(GuardCommand::ReleaseAttester { attester: ATTESTER, last_slot: Slot::new(30) }));
+    for (key, slot) in [(RollupKey::First, 20), (LATER, 60)] {
+        let file = state.export(&state.rollup(key).guard, None).unwrap().to_json();
+        assert_eq!(Interchange::parse(file.as_bytes()).unwrap().attesters()[&ATTESTER].frozen, Some((duty(slot), root(0xee))));
+    }
 }
 
 #[test]

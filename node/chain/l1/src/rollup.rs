@@ -154,6 +154,14 @@ impl L1 {
         self.l1_block(BlockNumberOrTag::Number(number.get()).into()).await
     }
 
+    /// Fetches the newest L1 block, without the prices that [`Self::head`] reads.
+    ///
+    /// # Errors
+    /// [`L1Error`] if L1 cannot be read.
+    pub async fn newest_block(&self) -> Result<L1Block, L1Error> {
+        self.inner.reader.existing_block(BlockId::latest()).await
+    }
+
     /// Returns the first L1 block up to `head` whose timestamp is at least `timestamp`, or `head` if there is none.
     ///
     /// # Errors

@@ -110,7 +110,10 @@ fn as_json(recovered: &RecoveredCluster) -> serde_json::Value {
     let RecoveredCluster { highest_slot, audit, already, .. } = recovered;
     let attesters: Vec<_> = attesters
         .iter()
-        .map(|(attester, condition)| json!({ "attester": attester, "released": condition.released, "frozen": condition.frozen.is_some() }))
+        .map(|(attester, condition)| {
+            json!({ "attester": attester, "released": condition.released, "frozen": condition.frozen.is_some(),
+            "signs_elsewhere": recovered.signing_elsewhere.contains_key(attester) })
+        })
         .collect();
     json!({
         "done": "recovered", "replica": replica, "raft_id": raft_id, "cluster_id": cluster_id, "retired": retired, "lost": lost,
@@ -133,11 +136,12 @@ fn as_text(recovered: &RecoveredCluster, arguments: &RecoverArgs) -> String {
     }
     for (attester, condition) in attesters {
         let released = condition.released.map(|slot| format!("released after slot {slot}"));
-        let frozen = condition.frozen.map(|_| "frozen: its key signs elsewhere".to_owned());
-        let condition = released.or(frozen).unwrap_or_else(|| "signs".to_owned());
+        let effect = if condition.frozen.is_some() { "frozen" } else { "proposes nothing until `ollin attester unfreeze`" };
+        let elsewhere = recovered.signing_elsewhere.get(attester).map(|_| format!("{effect}: its key signs elsewhere"));
+        let condition = released.or(elsewhere).unwrap_or_else(|| "signs".to_owned());
         text += &format!("attester {attester}: {condition}\n");
     }
-    text += "check the attesters first: any release or freeze that only the lost replicas had recorded is forgotten\n";
+    text += "check the attesters first: any release, freeze or stop that only the lost replicas had recorded is forgotten\n";
     text += &format!(
         "start it: it closes the slots that have begun, and signs the next ones, alone. {file} has the new cluster's id:\n"
     );

@@ -347,6 +347,7 @@ fn cluster_of(status: &ClusterStatus, attesters: &[AttesterSummary]) -> Observed
         rollup_count: status.rollups.len(),
         released: addresses(|attester| attester.released.is_some()),
         frozen: addresses(|attester| attester.frozen.is_some()),
+        signing_elsewhere: addresses(|attester| attester.signs_elsewhere()),
         publishers: status.publishers.iter().map(|publisher| publisher.address).collect(),
         differing_publishers: keys.into_iter().filter(|key| key.role == KeyRole::Publisher).collect(),
         awaits_key_comparison,

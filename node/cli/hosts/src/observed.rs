@@ -139,6 +139,8 @@ pub struct ObservedCluster {
     pub rollup_count: usize,
     pub released: BTreeSet<Address>,
     pub frozen: BTreeSet<Address>,
+    /// The attesters that are frozen, or whose proposals are stopped.
+    pub signing_elsewhere: BTreeSet<Address>,
     pub publishers: BTreeSet<Address>,
     /// The publishers that official nodes need, and that some replica lacks.
     pub differing_publishers: Vec<NeededKey>,

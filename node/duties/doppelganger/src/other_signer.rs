@@ -18,7 +18,7 @@ use ollin_schema::view::{StatusWarning, WarningCode};
 use ollin_text::counted;
 use tokio::sync::watch;
 
-use crate::proposal_stop::{OpenFindings, ProposalStopper};
+use crate::proposal_stop::{OpenFindings, ProposalStopper, WatchedRollups};
 use crate::record::{CheckpointSigners, RECENT_SLOTS};
 use crate::search::SignerSearch;
 
@@ -39,6 +39,7 @@ pub struct OtherSigners {
     /// The latest finding for each attester, by the rollup's address.
     findings: watch::Sender<BTreeMap<Address, BTreeMap<Address, OtherSignerFinding>>>,
     open: OpenFindings,
+    rollups: WatchedRollups,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -68,19 +69,26 @@ pub(crate) struct OtherSignerCheck {
 impl OtherSigners {
     /// Creates an empty record. `is_only_signer` is the value of `OLLIN_AUTO_ADMIT`.
     pub fn new(log: SigningLog, is_only_signer: bool) -> Self {
-        Self { log, is_only_signer, findings: watch::Sender::default(), open: OpenFindings::default() }
+        Self {
+            log,
+            is_only_signer,
+            findings: watch::Sender::default(),
+            open: OpenFindings::default(),
+            rollups: WatchedRollups::default(),
+        }
     }
 
     /// Compares the findings of [`Self::watch`] with those of the other replicas, and stops the proposals of their keys, forever.
     /// `l1` is any of the cluster's rollups.
     pub async fn stop_proposals(&self, l1: &RollupBasics) -> ! {
-        ProposalStopper::run(self.log.clone(), self.open.clone(), l1).await
+        ProposalStopper::run(self.log.clone(), self.open.clone(), self.rollups.clone(), l1).await
     }
 
     /// Compares each checkpoint in a rollup's record of recent signers with the signing log, forever.
     pub async fn watch(self, rollup: RollupBasics, search: &SignerSearch) {
         let address = rollup.rollup().address;
         let mut check = OtherSignerCheck::new(address, rollup.schedule(), self.clone());
+        self.rollups.add(&rollup);
         let mut compared = 0;
         loop {
             let view = self.log.view();
@@ -92,7 +100,7 @@ impl OtherSigners {
                     }
                 }
                 for OtherSignerFinding { evidence, expires_at } in check.report().await {
-                    self.open.add(ForeignAttestation { rollup: address, evidence }, &rollup, expires_at);
+                    self.open.add(ForeignAttestation { rollup: address, evidence }, expires_at);
                 }
             }
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -123,7 +131,9 @@ impl OtherSigners {
             );
             Some(message)
         };
-        let mut messages = Vec::from_iter(self.log.unsettled_stops().iter().map(stop_message));
+        let provisional = self.log.provisional_stops();
+        let describe = |cause: &ForeignAttestation| stop_message(cause, provisional.iter().any(|(other, _)| other == cause));
+        let mut messages = Vec::from_iter(self.log.unsettled_stops().iter().map(describe));
         messages.extend(self.findings.borrow().iter().filter_map(warning));
         messages.into_iter().map(|message| StatusWarning { code: WarningCode::OtherSigner, message }).collect()
     }
@@ -226,11 +236,12 @@ impl OtherSignerCheck {
     }
 }
 
-fn stop_message(ForeignAttestation { rollup, evidence }: &ForeignAttestation) -> String {
+fn stop_message(ForeignAttestation { rollup, evidence }: &ForeignAttestation, is_provisional: bool) -> String {
     let Duty { attester, slot, .. } = evidence.duty;
+    let doubt = if is_provisional { " Only one L1 endpoint answers, so the stop ends if a second one refutes that." } else { "" };
     format!(
         "attester {attester} attested in slot {slot} of rollup {rollup} ({}) without this cluster's permission, so it proposes \
-         nothing and only attests. When the other signer is gone for good: `ollin attester unfreeze {attester} --last-seen {slot} \
+         nothing and only attests.{doubt} When the other signer is gone for good: `ollin attester unfreeze {attester} --last-seen {slot} \
          --reason TEXT`",
         evidence.seen
     )

@@ -4,6 +4,8 @@
 //! and all other full replicas for their findings. One faulty host or endpoint can then stop nothing.
 
 mod agreement;
+mod provisional;
+mod testimony;
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,15 +13,17 @@ use std::time::{Duration, Instant};
 
 use alloy_primitives::{Address, B256};
 use futures::future::join_all;
-use ollin_consensus::{ForeignAttestation, MemberKind, ServiceLink, Sighting, SigningLog};
-use ollin_l1::{L1, L1Error, LogCheck, RollupBasics};
+use ollin_consensus::{ForeignAttestation, HoldError, MemberKind, ProvisionalChange, ServiceLink, SigningLog};
+use ollin_l1::RollupBasics;
 use ollin_link::{Audience, Service, ServiceRequest};
-use ollin_protocol::units::{ReplicaId, SigningRoot, Slot};
+use ollin_protocol::units::{ReplicaId, Slot};
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 
-use crate::checkpoint::possible_roots;
-use agreement::{ReplicaFindings, SOURCES_NEEDED, has_enough_sources};
+use agreement::{ReplicaFindings, SOURCES_NEEDED, Sources, sources};
+use provisional::{TESTIMONIES, second_endpoint_answers};
+pub(crate) use testimony::WatchedRollups;
+use testimony::{Testimony, name_hash};
 
 /// The service between replicas. A request is empty, and the response is [`ReplicaFindings`].
 const FINDINGS: Service = Service { number: 21, version: 1, audience: Audience::FullMembers, queue: 16 };
@@ -29,6 +33,10 @@ const ROUND_INTERVAL: Duration = Duration::from_secs(1);
 const IDLE_INTERVAL: Duration = Duration::from_secs(10);
 /// The number of rounds after which a replica that has never answered is no longer expected to name a further endpoint.
 const ROUNDS_FOR_SILENT_REPLICAS: u32 = 5;
+/// The number of inquiries in a row that no second endpoint must have answered, so that one failed request stops no key.
+const SILENCES_NEEDED: u32 = 3;
+/// The longest time until an endpoint that has answered without showing a finding is asked again.
+const LONGEST_INQUIRY_PAUSE: Duration = Duration::from_secs(300);
 /// The maximum number of findings that wait for further sources. Those of the earliest slots are dropped.
 const MAX_FINDINGS: usize = 1_024;
 
@@ -42,13 +50,16 @@ type FindingKey = (Slot, Address, B256, Address);
 #[derive(Clone)]
 struct OpenFinding {
     attestation: ForeignAttestation,
-    rollup: RollupBasics,
     /// The Unix time, in seconds, at which the finding is given up.
     expires_at: u64,
     /// The endpoints of this replica that have shown the checkpoint in the finding's slot.
     shown_by: BTreeSet<String>,
     found_at: Instant,
     next_query: Instant,
+    /// The time at which the replicas next ask whether a second endpoint answers.
+    next_inquiry: Instant,
+    /// The number of the latest inquiries in which none has answered.
+    silences: u32,
 }
 
 /// The task that compares this replica's findings with those of the others. Each full replica runs one.
@@ -58,7 +69,8 @@ pub(crate) struct ProposalStopper {
     findings: OpenFindings,
     /// The scheme, host and port of each L1 endpoint of this replica.
     endpoints: BTreeSet<String>,
-    clients: BTreeMap<Address, L1>,
+    rollups: WatchedRollups,
+    testimony_link: ServiceLink,
     /// The latest response of each other replica. A replica that falls silent still has its endpoints.
     responses: BTreeMap<ReplicaId, ReplicaFindings>,
     /// The number of rounds since this replica last had no finding.
@@ -66,20 +78,29 @@ pub(crate) struct ProposalStopper {
 }
 
 impl OpenFindings {
-    pub(crate) fn add(&self, attestation: ForeignAttestation, rollup: &RollupBasics, expires_at: u64) {
+    pub(crate) fn add(&self, attestation: ForeignAttestation, expires_at: u64) {
         let now = Instant::now();
         let finding = OpenFinding {
             attestation,
-            rollup: rollup.clone(),
             expires_at,
             shown_by: BTreeSet::new(),
             found_at: now,
             next_query: now,
+            next_inquiry: now,
+            silences: 0,
         };
         self.0.send_modify(|findings| {
             findings.insert(key(&attestation), finding);
             if findings.len() > MAX_FINDINGS {
                 findings.pop_first();
+            }
+        });
+    }
+
+    fn update(&self, attestation: &ForeignAttestation, change: impl FnOnce(&mut OpenFinding)) {
+        self.0.send_modify(|findings| {
+            if let Some(finding) = findings.get_mut(&key(attestation)) {
+                change(finding);
             }
         });
     }
@@ -92,12 +113,15 @@ impl OpenFindings {
 
 impl ProposalStopper {
     /// Answers the other replicas, and stops the keys for which enough sources agree, forever. `l1` has this replica's endpoints.
-    pub(crate) async fn run(log: SigningLog, findings: OpenFindings, l1: &RollupBasics) -> ! {
+    pub(crate) async fn run(log: SigningLog, findings: OpenFindings, rollups: WatchedRollups, l1: &RollupBasics) -> ! {
+        let (testimony_link, inquiries) = log.link(TESTIMONIES);
         let (link, requests) = log.link(FINDINGS);
         let endpoints = BTreeSet::from_iter(l1.endpoints().into_iter().map(|endpoint| endpoint.url_redacted));
         let answering = answer(findings.clone(), endpoints.clone(), requests);
-        let stopper = Self { log, link, findings, endpoints, clients: BTreeMap::new(), responses: BTreeMap::new(), rounds: 0 };
-        tokio::join!(stopper.compare_in_rounds(), answering).0
+        let (testifying, reviewing) =
+            (provisional::answer(rollups.clone(), inquiries), provisional::review(log.clone(), rollups.clone()));
+        let stopper = Self { log, link, findings, endpoints, rollups, testimony_link, responses: BTreeMap::new(), rounds: 0 };
+        tokio::join!(stopper.compare_in_rounds(), answering, testifying, reviewing).0
     }
 
     async fn compare_in_rounds(mut self) -> ! {
@@ -112,7 +136,9 @@ impl ProposalStopper {
                 continue;
             }
             self.query_endpoints().await;
-            self.stop_agreed_keys().await;
+            if let Err(error) = self.stop_agreed_keys().await {
+                tracing::warn!(%error, "cannot stop the proposals of a key that another signer uses, retrying");
+            }
             tokio::time::sleep(ROUND_INTERVAL).await;
         }
     }
@@ -127,39 +153,22 @@ impl ProposalStopper {
 
     /// Asks each endpoint about the findings that too few have shown. An endpoint may lag, so the query is repeated, each time
     /// after as long again as the finding has waited.
-    async fn query_endpoints(&mut self) {
+    async fn query_endpoints(&self) {
         let wanted = self.endpoints.len().min(SOURCES_NEEDED);
         let is_due = |finding: &&OpenFinding| finding.shown_by.len() < wanted && finding.next_query <= Instant::now();
         let due = Vec::from_iter(self.findings.0.borrow().values().rev().filter(is_due).cloned());
         let mut by_checkpoint = BTreeMap::new();
         for finding in due {
-            let (slot, rollup, root, _) = key(&finding.attestation);
-            let shown_by = match by_checkpoint.entry((slot, rollup, root)) {
+            let testimonies = match by_checkpoint.entry(checkpoint_of(&finding.attestation)) {
                 Entry::Occupied(known) => known.into_mut(),
-                Entry::Vacant(unknown) => unknown.insert(self.endpoints_showing(&finding).await),
+                Entry::Vacant(unknown) => unknown.insert(self.rollups.testimonies(finding.attestation, None).await),
             };
-            self.findings.0.send_modify(|findings| {
-                if let Some(finding) = findings.get_mut(&key(&finding.attestation)) {
-                    finding.shown_by.extend(shown_by.iter().cloned());
-                    finding.next_query = Instant::now() + finding.found_at.elapsed();
-                }
+            let showing = testimonies.iter().filter(|(_, testimony)| **testimony == Testimony::Shows);
+            self.findings.update(&finding.attestation, |finding| {
+                finding.shown_by.extend(showing.map(|(endpoint, _)| endpoint.clone()));
+                finding.next_query = Instant::now() + finding.found_at.elapsed();
             });
         }
-    }
-
-    async fn endpoints_showing(&mut self, finding: &OpenFinding) -> BTreeSet<String> {
-        let l1 = match self.clients.entry(finding.attestation.rollup) {
-            Entry::Occupied(known) => known.into_mut(),
-            Entry::Vacant(unknown) => match L1::from_basics(finding.rollup.clone()).await {
-                Ok(l1) => unknown.insert(l1),
-                Err(error) => {
-                    tracing::warn!(%error, "cannot ask L1 about another signer of our keys, retrying");
-                    return BTreeSet::new();
-                }
-            },
-        };
-        let responses = l1.query_each_endpoint(|endpoint| shows(endpoint, finding.attestation)).await;
-        responses.into_iter().filter(|response| response.answer == Some(true)).map(|response| response.url_redacted).collect()
     }
 
     /// Asks the replicas that have never answered. One of them may be down by the time that its endpoints matter.
@@ -169,26 +178,59 @@ impl ProposalStopper {
         self.responses.extend(responses.into_iter().flatten());
     }
 
-    async fn stop_agreed_keys(&mut self) {
+    async fn stop_agreed_keys(&mut self) -> Result<(), HoldError> {
         let full = self.log.leadership().members().into_iter().filter(|member| member.kind == MemberKind::Full);
         let members = BTreeSet::from_iter(full.map(|member| member.id));
         let own = self.log.replica();
         let responses = join_all(members.iter().filter(|id| **id != own).map(|id| ask(&self.link, *id))).await;
+        let answering = Vec::from_iter(responses.iter().flatten().map(|(id, _)| *id));
         self.responses.extend(responses.into_iter().flatten());
         self.responses.insert(own, self.findings.to_response(&self.endpoints));
         self.responses.retain(|id, _| members.contains(id));
         self.rounds = self.rounds.saturating_add(1);
 
         let awaits_silent = self.rounds < ROUNDS_FOR_SILENT_REPLICAS && self.responses.len() < members.len();
-        let is_agreed =
-            |(key, _): &(&FindingKey, &OpenFinding)| has_enough_sources(key, &self.responses, members.len(), awaits_silent);
         // The latest finding of a key makes its earlier ones needless.
-        let agreed = Vec::from_iter(self.findings.0.borrow().iter().rev().filter(is_agreed).map(|(_, one)| one.attestation));
-        for cause in agreed {
-            if let Err(error) = self.log.stop_proposals(cause, Instant::now() + self.log.pace().stretch(REQUEST_TIMEOUT)).await {
-                return tracing::warn!(%error, "cannot stop the proposals of a key that another signer uses, retrying");
+        let findings = Vec::from_iter(self.findings.0.borrow().values().rev().cloned());
+        let mut on_one_endpoint = Vec::new();
+        for finding in findings {
+            match sources(&key(&finding.attestation), &self.responses, members.len(), awaits_silent) {
+                Sources::Enough => self.log.stop_proposals(finding.attestation, self.deadline()).await?,
+                Sources::OneEndpoint(only) if finding.next_inquiry <= Instant::now() => on_one_endpoint.push((finding, only)),
+                Sources::OneEndpoint(_) | Sources::TooFew => {}
             }
         }
+        self.stop_provisionally(on_one_endpoint, &answering).await
+    }
+
+    /// Stops the key of each finding whose one endpoint has several times been the only one that answers.
+    async fn stop_provisionally(&self, findings: Vec<(OpenFinding, String)>, others: &[ReplicaId]) -> Result<(), HoldError> {
+        let mut by_checkpoint = BTreeMap::new();
+        for (OpenFinding { attestation: cause, silences, .. }, only) in findings {
+            let change = ProvisionalChange::Stop { cause, endpoint: name_hash(&only) };
+            if !self.log.is_provisional_change_due(&change) {
+                continue;
+            }
+            let is_answered = match by_checkpoint.entry(checkpoint_of(&cause)) {
+                Entry::Occupied(known) => *known.get(),
+                Entry::Vacant(unknown) => {
+                    *unknown.insert(second_endpoint_answers((&self.rollups, &self.testimony_link), others, cause, &only).await)
+                }
+            };
+            let silences = if is_answered { 0 } else { silences + 1 };
+            self.findings.update(&cause, |finding| {
+                let pause = if is_answered { finding.found_at.elapsed().min(LONGEST_INQUIRY_PAUSE) } else { ROUND_INTERVAL };
+                (finding.silences, finding.next_inquiry) = (silences, Instant::now() + pause);
+            });
+            if silences >= SILENCES_NEEDED {
+                self.log.change_provisional_stop(change, self.deadline()).await?;
+            }
+        }
+        Ok(())
+    }
+
+    fn deadline(&self) -> Instant {
+        Instant::now() + self.log.pace().stretch(REQUEST_TIMEOUT)
     }
 }
 
@@ -205,14 +247,10 @@ async fn ask(link: &ServiceLink, replica: ReplicaId) -> Option<(ReplicaId, Repli
     Some((replica, FINDINGS.decode(&response)?))
 }
 
-/// Checks whether one endpoint has the attested checkpoint in a block of the attestation's slot.
-async fn shows(endpoint: L1, ForeignAttestation { evidence, .. }: ForeignAttestation) -> Result<bool, L1Error> {
-    let Sighting::L1 { block, .. } = evidence.seen else { return Ok(false) };
-    let proposed = endpoint.checkpoints_proposed(block, block, LogCheck::Trust).await?.events;
-    let is_attested = |roots: [SigningRoot; 2]| roots.contains(&evidence.root);
-    let has_checkpoint = proposed.iter().map(|event| possible_roots(event.payload_digest)).any(is_attested);
-    let slot = endpoint.block_at(block).await?.and_then(|block| endpoint.schedule().slot_at(block.timestamp));
-    Ok(has_checkpoint && slot == Some(evidence.duty.slot))
+/// Returns what identifies the checkpoint of an attestation. A committee's attestations of one checkpoint need only one query.
+fn checkpoint_of(attestation: &ForeignAttestation) -> (Slot, Address, B256) {
+    let (slot, rollup, root, _) = key(attestation);
+    (slot, rollup, root)
 }
 
 fn key(ForeignAttestation { rollup, evidence }: &ForeignAttestation) -> FindingKey {

@@ -1,7 +1,10 @@
 //! Builds the output of `ollin duties list`, which shows the bound duties of a running replica or of a stopped replica's data
 //! directory.
 
+use std::collections::BTreeMap;
+
 use alloy_primitives::Address;
+use ollin_consensus::ForeignSignature;
 use ollin_consensus::RollupView;
 use ollin_consensus::state::audit::AuditHead;
 use ollin_guard::{AttesterState, Duty, SetupPhase, Usage};
@@ -22,6 +25,8 @@ pub struct SigningStateView {
     pub audit: AuditHead,
     /// Every attester that was ever bound to the cluster, with its state.
     pub attesters: Vec<(Address, AttesterState)>,
+    /// The evidence against each attester that is frozen, or whose proposals are stopped.
+    pub signing_elsewhere: BTreeMap<Address, ForeignSignature>,
     /// The bound duties with their signing roots, ordered by slot.
     pub duties: Vec<(Duty, SigningRoot)>,
 }
@@ -64,15 +69,21 @@ impl SigningStateView {
         });
         let total = duties.len();
         let newest = duties.iter().rev().take(limit);
-        let summarize = |(address, state): (Address, AttesterState)| AttesterSummary {
-            address,
-            drop_in: state.usage == Usage::DropIn,
-            key: has_key(&address),
-            floor: state.floor,
-            released: state.released,
-            frozen: state.frozen.map(|evidence| listed(&evidence.duty, Some(&evidence.root))),
-            seen: state.frozen.map(|evidence| evidence.seen.to_string()),
-            thawed: state.thawed,
+        let summarize = |(address, state): (Address, AttesterState)| {
+            let evidence = self.signing_elsewhere.get(&address);
+            let elsewhere = evidence.map(|evidence| listed(&evidence.duty, Some(&evidence.root)));
+            let (frozen, stopped) = if state.frozen.is_some() { (elsewhere, None) } else { (None, elsewhere) };
+            AttesterSummary {
+                address,
+                drop_in: state.usage == Usage::DropIn,
+                key: has_key(&address),
+                floor: state.floor,
+                released: state.released,
+                frozen,
+                stopped,
+                seen: evidence.map(|evidence| evidence.seen.to_string()),
+                thawed: state.thawed,
+            }
         };
         let RollupSelection { selected, others } = self.rollups;
         DutyList {

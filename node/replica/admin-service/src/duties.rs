@@ -97,6 +97,7 @@ impl AdminContext {
             rollups,
             audit: self.log.audit_head(),
             attesters: log.attesters(),
+            signing_elsewhere: log.signing_elsewhere(),
             duties: log.duties(),
         };
         Ok(held.list(

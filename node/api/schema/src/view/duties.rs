@@ -63,13 +63,23 @@ pub struct AttesterSummary {
     /// The duty that the attester's key was seen to sign outside the cluster. While this is set, the attester is frozen and no
     /// claim is granted.
     pub frozen: Option<ListedDuty>,
-    /// A description of where the signature that froze the attester was seen.
+    /// The attestation that the attester's key was seen to sign outside the cluster, if that has only stopped its proposals.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stopped: Option<ListedDuty>,
+    /// A description of where the signature in `frozen` or `stopped` was seen.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seen: Option<String>,
     /// The last blocked slot of an attester that an operator has unfrozen. None of the attester's claims at or below it is
     /// granted, even for a duty that is already bound.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub thawed: Option<Slot>,
+}
+
+impl AttesterSummary {
+    /// Checks whether the key has another signer, as far as the cluster knows.
+    pub const fn signs_elsewhere(&self) -> bool {
+        self.frozen.is_some() || self.stopped.is_some()
+    }
 }
 
 /// A duty that is bound to a signing root.

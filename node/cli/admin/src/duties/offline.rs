@@ -42,6 +42,7 @@ impl<'a> StoppedReplica<'a> {
             rollups,
             audit: state.audit().head(),
             attesters: guard.attesters().map(|(address, state)| (*address, *state)).collect(),
+            signing_elsewhere: state.signing_elsewhere(guard),
             duties: guard.duties().map(|(duty, root)| (*duty, *root)).collect(),
         };
         // Show all signing roots, because anyone who can read the data directory can read them anyway.

@@ -97,9 +97,10 @@ fn attester_status_text(attester: &AttesterSummary) -> String {
     if let Some(last_slot) = attester.released {
         text += &format!(", released after slot {last_slot}");
     }
-    if let Some(duty) = &attester.frozen {
+    if let Some(duty) = attester.frozen.as_ref().or(attester.stopped.as_ref()) {
         let seen = attester.seen.as_ref().map_or(String::new(), |seen| format!(" ({seen})"));
-        text += &format!(", FROZEN: its key has signed elsewhere, {}{seen}", line(duty));
+        let effect = if attester.frozen.is_some() { "FROZEN" } else { "PROPOSES NOTHING" };
+        text += &format!(", {effect}: its key has signed elsewhere, {}{seen}", line(duty));
     }
     if let Some(thawed) = attester.thawed {
         text += &format!(", nothing up to slot {thawed}: it was frozen");

@@ -13,7 +13,7 @@ impl WayBack<'_> {
         errln!("A node has gone back by hand, so this command changes neither the nodes nor their table.");
         if let Some(cluster) = &self.session.observed.cluster {
             // The first run may have found no quorum, and then knew only the folder's attesters.
-            self.record.attesters = &(&cluster.drop_in - &cluster.frozen) - &(&cluster.released - &self.record.attesters);
+            self.record.attesters = &cluster.drop_in - &(&cluster.released - &self.record.attesters);
             self.record.family = cluster.family;
         }
         let unreleased = self.unreleased().len();

@@ -102,7 +102,7 @@ pub(super) fn first_record(
 ) -> Result<WayBackRecord> {
     let (attesters, family) = match &session.observed.cluster {
         Some(cluster) => (
-            &(&cluster.drop_in - &cluster.released) - &cluster.frozen,
+            &cluster.drop_in - &cluster.released,
             Some(cluster.family.context(refusal("the cluster has no attester of official nodes"))?),
         ),
         None => (in_folder.clone(), None),

@@ -14,7 +14,7 @@ use super::report::{WayBackReport, WayBackState};
 
 const WARNINGS: [&str; 2] = [
     "nothing was checked or released, so these files can get your stake slashed: follow docs/go-back.md before a node gets them",
-    "the folder does not know which keys are unbound, released or frozen: leave each such attester out with --remove",
+    "the folder does not know which keys are unbound or released, or sign elsewhere: leave each such attester out with --remove",
 ];
 
 /// Writes each node's settings and keys into the folder, and contacts no host.

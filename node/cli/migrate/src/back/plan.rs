@@ -112,6 +112,17 @@ impl WayBackPlan {
     }
 
     fn check_attesters(&mut self, facts: &PlanFacts, served: &BTreeSet<Address>) -> Result<(), CommandRefused> {
+        // After the release, a refusal would leave all the other keys without a signer too.
+        if let Some(cluster) = facts.cluster.as_ref().filter(|_| facts.has_unreleased_keys()) {
+            let elsewhere = &facts.record.returned_attesters() & &cluster.signing_elsewhere;
+            if !elsewhere.is_empty() {
+                return Err(refusal(format!(
+                    "the key of {} has signed elsewhere, and the nodes would propose beside that other signer. When it is gone for \
+                     good, run the `ollin attester unfreeze` that `ollin status` shows. Or name the attester with --remove",
+                    first_few(&elsewhere)
+                )));
+            }
+        }
         let lost = &facts.record.returned_attesters() - served;
         if !lost.is_empty() {
             return Err(refusal(format!(
@@ -124,7 +135,7 @@ impl WayBackPlan {
         }
         let bound = facts.cluster.as_ref().map(|cluster| &cluster.bound - &cluster.released).unwrap_or_default();
         let withheld = &(&facts.folder_attesters | &bound) - &facts.record.attesters;
-        let warning = |key| format!("{key} is unbound, released, frozen or native, so no node gets its key");
+        let warning = |key| format!("{key} is unbound, released or native, so no node gets its key");
         self.warnings.extend(ollin_text::summarise_similar(&Vec::from_iter(withheld.iter().map(warning))));
         Ok(())
     }

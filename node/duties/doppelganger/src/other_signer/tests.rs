@@ -64,7 +64,7 @@ impl WatchedCluster {
         log.set_slot_horizon(Slot::new(100));
         let mut role = log.role();
         tokio::time::timeout_at(deadline().into(), role.wait_for(|role| role.active_term().is_some())).await.unwrap().unwrap();
-        while log.upgrade().await.unwrap().version < ollin_consensus::RulesVersion::ASSUMED {}
+        while !log.upgrade().await.unwrap().already {}
         log.drop_in().declare_family(Family::V5).await.unwrap();
         log.add_attesters(&[attester].into(), ollin_consensus::Usage::DropIn, Slot::new(floor), deadline()).await.unwrap();
         Self { recording, attester, log, _directory: directory }
@@ -132,40 +132,92 @@ async fn a_replayed_checkpoint_freezes_nobody_and_warns_as_the_model_does() {
     }
 }
 
+/// A cluster with two endpoints, of which the first shows a foreign attestation in the slot before the current one.
+struct TwoEndpoints {
+    log: SigningLog,
+    attester: Address,
+    slot: u64,
+    signers: OtherSigners,
+    first: watch::Sender<MockChain>,
+    second: watch::Sender<MockChain>,
+}
+
+impl TwoEndpoints {
+    /// Runs `steps` beside the tasks of a replica. `prepare` changes the second endpoint, which has the same blocks without events.
+    async fn run(prepare: fn(&mut MockChain), steps: impl AsyncFnOnce(&Self)) {
+        let cluster = WatchedCluster::of(Recording { rollup: mock_chain::ROLLUP, ..recording() }, 10).await;
+        let now = ollin_clock::now();
+        let slot = now.as_secs() / SCHEDULE.slot_duration - 1;
+        let chain = MockChain { head: (slot + 1) * BLOCKS_PER_SLOT, ..MockChain::default() };
+        let events = vec![(slot * BLOCKS_PER_SLOT, MockEvent::ProposedByKnownKey)];
+        let [first, second] = [MockChain { events, ..chain.clone() }, chain].map(watch::Sender::new);
+        second.send_modify(prepare);
+        let rollup = mock_chain::serve([&first, &second].map(mock_chain::endpoint), B256::ZERO).await;
+        let search = SignerSearch::new(move || Some(now));
+        let signers = OtherSigners::new(cluster.log.clone(), false);
+        let this = Self { log: cluster.log.clone(), attester: cluster.attester, slot, signers: signers.clone(), first, second };
+        tokio::select! {
+            never = search.clone().run() => match never {},
+            never = signers.stop_proposals(&rollup) => match never {},
+            () = signers.clone().watch(rollup.clone(), &search) => {}
+            ended = tokio::time::timeout(Duration::from_secs(120), steps(&this)) => ended.unwrap(),
+        }
+        cluster.log.shutdown().await;
+    }
+
+    /// Waits until the numbers of all stops and of the provisional ones are `expected`.
+    async fn wait_for_stops(&self, expected: (usize, usize)) {
+        self.log
+            .applied()
+            .wait_for(|_| (self.log.unsettled_stops().len(), self.log.provisional_stops().len()) == expected)
+            .await
+            .unwrap();
+    }
+
+    fn let_second_agree(&self) {
+        self.second.send_replace(self.first.borrow().clone());
+    }
+}
+
 #[tokio::test]
 async fn an_attestation_stops_the_proposals_once_both_endpoints_show_it_and_until_an_operator_lifts_that() {
-    let cluster = WatchedCluster::of(Recording { rollup: mock_chain::ROLLUP, ..recording() }, 10).await;
-    let (log, attester) = (&cluster.log, cluster.attester);
-    let now = ollin_clock::now();
-    let slot = now.as_secs() / SCHEDULE.slot_duration - 1;
-    let chain = MockChain { head: (slot + 1) * BLOCKS_PER_SLOT, ..MockChain::default() };
-    let events = vec![(slot * BLOCKS_PER_SLOT, MockEvent::ProposedByKnownKey)];
-    let [first, second] = [MockChain { events: events.clone(), ..chain.clone() }, chain].map(watch::Sender::new);
-    let rollup = mock_chain::serve([&first, &second].map(mock_chain::endpoint), B256::ZERO).await;
-    let search = SignerSearch::new(move || Some(now));
-    let signers = OtherSigners::new(log.clone(), false);
-
-    let steps = async {
+    let steps = async |site: &TwoEndpoints| {
+        let TwoEndpoints { log, attester, slot, signers, .. } = site;
         signers.findings.subscribe().wait_for(|findings| !findings.is_empty()).await.unwrap();
 
-        // The second query about the checkpoint shows that a whole round has passed.
-        second.subscribe().wait_for(|chain| chain.single_block_queries >= 2).await.unwrap();
-        assert_eq!(log.proposal_stop(&attester), None, "one endpoint has stopped the key");
+        // Each round makes two queries about the checkpoint, and a provisional stop would have taken three rounds.
+        site.second.subscribe().wait_for(|chain| chain.single_block_queries >= 7).await.unwrap();
+        assert_eq!(log.proposal_stop(attester), None, "one endpoint has stopped the key");
         assert!(signers.warnings(0)[0].message.contains("stop the other signer"));
 
-        second.send_modify(|chain| chain.events = events);
-        log.applied().wait_for(|_| log.proposal_stop(&attester).is_some()).await.unwrap();
+        site.let_second_agree();
+        site.wait_for_stops((1, 0)).await;
         let [warning] = &signers.warnings(u64::MAX)[..] else { panic!("a stop has one warning, which does not expire") };
         assert!(warning.message.contains(&format!("unfreeze {attester} --last-seen {slot}")), "{}", warning.message);
 
-        log.resume_proposals(attester, Slot::new(slot), "gone".to_owned(), deadline()).await.unwrap();
+        log.resume_proposals(*attester, Slot::new(*slot), "gone".to_owned(), deadline()).await.unwrap();
         assert_eq!(signers.warnings(0), []);
     };
-    tokio::select! {
-        never = search.clone().run() => match never {},
-        never = signers.stop_proposals(&rollup) => match never {},
-        () = signers.clone().watch(rollup.clone(), &search) => {}
-        ended = tokio::time::timeout(Duration::from_secs(120), steps) => ended.unwrap(),
-    }
-    log.shutdown().await;
+    TwoEndpoints::run(|_| {}, steps).await;
+}
+
+#[tokio::test]
+async fn an_endpoint_that_is_down_is_not_awaited_and_confirms_the_stop_later() {
+    let steps = async |site: &TwoEndpoints| {
+        site.wait_for_stops((1, 1)).await;
+        assert!(site.signers.warnings(0)[0].message.contains("if a second one refutes"));
+        site.let_second_agree();
+        site.wait_for_stops((1, 0)).await;
+    };
+    TwoEndpoints::run(|chain| chain.limits_every = Some(1), steps).await;
+}
+
+#[tokio::test]
+async fn an_endpoint_that_is_stuck_is_not_awaited_and_refutes_the_stop_later() {
+    let steps = async |site: &TwoEndpoints| {
+        site.wait_for_stops((1, 1)).await;
+        site.second.send_modify(|chain| chain.head = site.first.borrow().head);
+        site.wait_for_stops((0, 0)).await;
+    };
+    TwoEndpoints::run(|chain| chain.head -= 4 * BLOCKS_PER_SLOT, steps).await;
 }

@@ -20,20 +20,35 @@ pub(super) struct ReplicaFindings {
     pub(super) findings: BTreeMap<FindingKey, BTreeSet<String>>,
 }
 
-/// Checks whether `finding` may stop its key, in a cluster of `full_replicas`. While `awaits_silent` is true, a replica without a
+/// Who shows a finding.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Sources {
+    Enough,
+    /// Enough replicas show it, but only through this one of the cluster's endpoints.
+    OneEndpoint(String),
+    TooFew,
+}
+
+/// Counts the sources of `finding`, in a cluster of `full_replicas`. While `awaits_silent` is true, a replica without a
 /// response may still have a further endpoint.
-pub(super) fn has_enough_sources(
+pub(super) fn sources(
     finding: &FindingKey,
     responses: &BTreeMap<ReplicaId, ReplicaFindings>,
     full_replicas: usize,
     awaits_silent: bool,
-) -> bool {
+) -> Sources {
     let shown = Vec::from_iter(responses.values().filter_map(|one| one.findings.get(finding)).filter(|by| !by.is_empty()));
-    let showing_endpoints = BTreeSet::from_iter(shown.iter().copied().flatten()).len();
+    let showing_endpoints = BTreeSet::from_iter(shown.iter().copied().flatten());
     let known_endpoints = BTreeSet::from_iter(responses.values().flat_map(|one| &one.endpoints)).len();
     let endpoints_needed = if awaits_silent { SOURCES_NEEDED } else { known_endpoints.min(SOURCES_NEEDED) };
-    let is_agreed = shown.len() >= full_replicas.min(SOURCES_NEEDED) && showing_endpoints >= endpoints_needed;
-    !shown.is_empty() && (is_agreed || planted(Fault::StoppedByOneSource))
+    match showing_endpoints.first() {
+        Some(_) if planted(Fault::StoppedByOneSource) => Sources::Enough,
+        None => Sources::TooFew,
+        Some(_) if shown.len() < full_replicas.min(SOURCES_NEEDED) => Sources::TooFew,
+        Some(_) if showing_endpoints.len() >= endpoints_needed => Sources::Enough,
+        // A cluster that turns out to have only this endpoint makes the stop final after a few rounds.
+        Some(only) => Sources::OneEndpoint((*only).clone()),
+    }
 }
 
 #[cfg(test)]
@@ -41,7 +56,7 @@ mod tests {
     use super::*;
 
     /// Judges a finding, given each answering replica's endpoints as letters. A capital letter is an endpoint that shows it.
-    fn stops(replicas: &[&str], full_replicas: usize, awaits_silent: bool) -> bool {
+    fn judge(replicas: &[&str], full_replicas: usize, awaits_silent: bool) -> Sources {
         let response = |letters: &&str| {
             let name = |letter: char| letter.to_ascii_lowercase().to_string();
             let shown_by = letters.chars().filter(char::is_ascii_uppercase).map(name).collect();
@@ -51,7 +66,17 @@ mod tests {
             }
         };
         let responses = (1..).map(ReplicaId::new).zip(replicas.iter().map(response)).collect();
-        has_enough_sources(&FindingKey::default(), &responses, full_replicas, awaits_silent)
+        sources(&FindingKey::default(), &responses, full_replicas, awaits_silent)
+    }
+
+    fn stops(replicas: &[&str], full_replicas: usize, awaits_silent: bool) -> bool {
+        judge(replicas, full_replicas, awaits_silent) == Sources::Enough
+    }
+
+    #[test]
+    fn a_provisional_stop_needs_two_hosts_too() {
+        assert_eq!(judge(&["Ab", "ab", "ab"], 3, false), Sources::TooFew);
+        assert_eq!(judge(&["Ab", "Ab", "ab"], 3, false), Sources::OneEndpoint("a".to_owned()));
     }
 
     #[test]

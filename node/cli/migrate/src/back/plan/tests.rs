@@ -87,6 +87,16 @@ fn only_the_destination_gets_keys_and_no_attester_is_lost() {
 }
 
 #[test]
+fn a_key_that_signs_elsewhere_goes_to_no_node() {
+    let other_signer: Change = |facts| {
+        facts.record.attesters.extend([OTHER]);
+        facts.cluster.as_mut().unwrap().signing_elsewhere.extend([OTHER]);
+    };
+    check(&[other_signer], &format!("the key of {OTHER} has signed elsewhere"));
+    check(&[other_signer, |facts| facts.record.given_up.extend([OTHER])], "keys [a, b]");
+}
+
+#[test]
 fn a_keystore_that_ollin_has_not_written_may_have_only_returned_attesters() {
     let by_operator: Change = |facts| {
         node_b(facts).keystore = Some(KeystoreAuthor::Operator);
