@@ -4,10 +4,11 @@ use std::path::Path;
 use std::time::Instant;
 
 use anyhow::{Result, anyhow, bail, ensure};
+use futures::future::join_all;
 use ollin_console::errln;
 use ollin_folder::source::{DESCRIPTION_FILE, RenderedCluster, SourceFolder, Standing};
 use ollin_hosts::examination::ExaminedHosts;
-use ollin_hosts::examination::cache::BypassCache;
+use ollin_hosts::finding::FindingVerdict;
 use ollin_hosts::fleet::{POLL_INTERVAL, SETTLING_TIMEOUT};
 use ollin_hosts::observed::HostName;
 use ollin_hosts::record::new_run_id;
@@ -20,7 +21,7 @@ use ollin_schema::{CommandRefused, RefusalCode};
 
 use crate::arguments::ApplyArgs;
 use crate::changes::Comparison;
-use crate::execute::{AccessLost, StepExecutor};
+use crate::execute::{AccessLost, StepExecutor, signer_findings};
 use crate::fetch::{Fetch, FetchScope};
 use crate::plan::{AcceptWord, ApplyFindings, ApplyPlan, ApplyStep, Planner, require_cluster};
 use crate::recovery::{follow_recovery, is_recorded_as_retired};
@@ -235,13 +236,19 @@ impl ApplyRun<'_> {
         self.report.changes = comparison.changes(&plan.steps).await;
         self.report.folder_changes.extend(self.session.folder.unsaved().into_iter().filter(|name| !name.starts_with('.')));
         if self.arguments.dry_run {
+            // A host that an earlier step must prepare cannot run the probe yet, so only what is seen counts.
+            let faults =
+                join_all(plan.steps.iter().map(|step| signer_findings(&self.session.fleet, &rendered, step))).await.concat();
+            plan.findings
+                .errors
+                .extend(faults.iter().filter(|fault| fault.verdict == FindingVerdict::Fail).map(ToString::to_string));
             self.report.steps = plan.steps;
         } else {
             if !plan.steps.is_empty() {
                 self.ask(&plan, &rendered, &filter).await?;
                 if !self.arguments.yes {
                     // A node's own files may have changed while the question was open.
-                    self.session.bypasses = BypassCache::default();
+                    self.session.probes.clear();
                 }
                 let starts_replica = plan.steps.iter().any(|step| matches!(step, ApplyStep::Start { .. }));
                 if wanted.only_repairs() && starts_replica && self.session.observed.cluster.is_none() {
@@ -407,7 +414,7 @@ impl ApplyRun<'_> {
             };
             let outcome = executor.execute(&step).await;
             if matches!(step, ApplyStep::SetKeysAside { .. }) {
-                self.session.bypasses = BypassCache::default();
+                self.session.probes.clear();
             }
             let Err(error) = outcome else {
                 self.report.steps.push(step);

@@ -9,16 +9,18 @@ use std::time::{Duration, Instant};
 
 pub(crate) use access::AccessLost;
 use alloy_primitives::Address;
-use anyhow::{Context, Result, anyhow, ensure};
+use anyhow::{Context, Result, anyhow, bail, ensure};
 use ollin_client::ReplicaHealth;
 use ollin_console::errln;
 use ollin_folder::source::{FileChanges, Files, RenderedCluster};
 use ollin_folder::{ClusterUse, OLLIN_SCRIPT};
 use ollin_hosts::companion_files::COMPANION_HOSTS;
+use ollin_hosts::finding::{Finding, FindingVerdict};
 use ollin_hosts::fleet::{Fleet, POLL_INTERVAL};
 use ollin_hosts::health::fault;
 use ollin_hosts::key_guard::{KeyGuard, KeysCleared};
 use ollin_hosts::observed::{HostName, Observed};
+use ollin_hosts::record::is_keystore;
 use ollin_hosts::record::{AppliedRecord, ReachedHosts};
 use ollin_hosts::release::LocalRelease;
 use ollin_hosts::remote::{HostAction, HostFact, HostFlag};
@@ -32,6 +34,16 @@ use crate::report::SecretFilter;
 use crate::wanted::{FileScope, Wanted, files_for};
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(15);
+
+/// Tries a node's way to the remote signers in the keystore that `step` gives it, if there is one.
+pub(crate) async fn signer_findings(fleet: &Fleet, rendered: &RenderedCluster, step: &ApplyStep) -> Vec<Finding> {
+    let ApplyStep::Deliver { host: HostName::Node(name), files, scope: FileScope::All } = step else { return Vec::new() };
+    if !files.iter().any(|path| is_keystore(path)) {
+        return Vec::new();
+    }
+    let node = &rendered.nodes[name];
+    fleet.try_remote_signers(name, &node.signing_files, node.signer_url.as_deref()).await
+}
 
 /// The inputs of one step.
 pub struct StepExecutor<'a> {
@@ -76,6 +88,10 @@ impl<'a> StepExecutor<'a> {
                         KeysCleared::without_keystore(&self.wanted.description, name, &self.changes((host, *scope), files))?
                     }
                 };
+                let findings = signer_findings(self.fleet, self.rendered, step).await;
+                if let Some(fault) = findings.iter().find(|finding| finding.verdict >= FindingVerdict::Unknown) {
+                    bail!("it keeps its present keystore. {fault}");
+                }
                 let delivery = self.send(HostAction::DeliverToNode(&cleared), (host, *scope), files);
                 if files.contains(COMPANION_HOSTS) { self.try_hosts_list(name, delivery).await } else { delivery.await }
             }

@@ -118,12 +118,14 @@ impl<'a> Planner<'a> {
             .or_else(|| self.restart_replica())
             .or_else(|| self.record_folder())
             .or_else(|| self.bind_attesters())
-            .or_else(|| self.set_keys_aside())
+            .or_else(|| self.set_keys_aside(|keys| !keys.is_some_and(|keys| keys.is_excused)))
             .or_else(|| self.list_files())
             .or_else(|| self.finish_companion())
             .or_else(|| self.upgrade_companion())
             .or_else(|| self.deliver_to_node())
             .or_else(|| self.update_companion())
+            // A failure of this step must not keep a node behind the locked table from its new files.
+            .or_else(|| self.set_keys_aside(|_| true))
     }
 
     fn findings(self) -> ApplyFindings {

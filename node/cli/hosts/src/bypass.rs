@@ -18,6 +18,13 @@ pub enum Bypass {
     UnknownKeys(String),
 }
 
+impl Bypass {
+    /// Checks whether a probe has shown this way, and has not only failed to rule it out.
+    pub(crate) const fn is_seen(&self) -> bool {
+        matches!(self, Self::OpenTable | Self::OwnKeys)
+    }
+}
+
 impl fmt::Display for Bypass {
     /// Writes the words that follow the node's name.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -8,14 +8,14 @@ use ollin_folder::source::RenderedNode;
 use crate::finding::{CheckTopic, Finding};
 use crate::list::first_few;
 use crate::observed::ObservedNode;
-use crate::old_keys::OldKeys;
+use crate::old_keys::{OldKeys, places_of};
 
 /// The signing of which a node is capable with only its own files.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Fallback {
     #[default]
     Unexamined,
-    /// The node has none of the cluster's keys, or its table is seen to be locked.
+    /// The node has none of the cluster's keys, or it needs them and its table is seen to be locked.
     Harmless,
     Signs(OldKeys),
     /// The examination has failed, for this reason.
@@ -43,6 +43,10 @@ impl Fallback {
         }
     }
 
+    pub fn is_behind_lock(&self) -> bool {
+        self.old_keys().is_some_and(|keys| keys.is_behind_lock)
+    }
+
     /// Returns the old keys, if Ollin can set some of them aside.
     pub fn movable_keys(&self) -> Option<&OldKeys> {
         self.old_keys().filter(|keys| !keys.files.is_empty())
@@ -64,10 +68,21 @@ pub fn fallback_finding(name: &str, node: &ObservedNode, wanted: &RenderedNode) 
         Fallback::Unknown(reason) => unknown(reason),
         Fallback::Signs(keys) => {
             let attesters = first_few(&node.fallback.attesters());
-            let message = format!("without Ollin's settings, its own files would let it sign for {attesters} beside the cluster");
+            let lacking = if keys.is_behind_lock { "Ollin's settings and its old database" } else { "Ollin's settings" };
+            let message = format!("without {lacking}, its own files would let it sign for {attesters} beside the cluster");
             topic.fail(message, &remedy(node, wanted, keys))
         }
     }
+}
+
+/// Names the keys that somebody has put into a moved node's own files, where they never sign.
+pub fn stray_key_finding(name: &str, node: &ObservedNode) -> Option<Finding> {
+    let attesters = BTreeSet::from_iter(node.stray_keys.values().flatten());
+    let (keys, places) = (first_few(&attesters), places_of(node, node.stray_keys.keys()));
+    let message = format!("nothing signs for {keys}, because the node has not read {places} since its move");
+    let remedy = "put that keystore into `keys` in the cluster's folder, and run `ollin cluster apply`. If the key is not to sign here, \
+                  take it off the node's host";
+    (!attesters.is_empty()).then(|| CheckTopic { host: name, subject: "unused key" }.fail(message, remedy))
 }
 
 /// Names the sources to take away. A node stops signing if it loses one that it uses, so no such source is named.

@@ -263,6 +263,7 @@ impl Fleet {
             is_cut_off: false,
             bypass: Some(Bypass::Unexamined),
             fallback: Fallback::Unexamined,
+            stray_keys: BTreeMap::new(),
             runs_without_keys: setup.runs_without_keys(),
             has_preferred_peers: setup.has_preferred_peers(),
             mounts: setup.mounts(),

@@ -59,6 +59,7 @@ impl KeyGuard<'_> {
     /// Returns the attesters for which a node may be able to sign by itself. The record decides for one that was not examined.
     pub fn own_attesters(self, name: &str) -> Attesters {
         match self.observed.nodes.get(name).map(|node| &node.fallback) {
+            Some(Fallback::Signs(keys)) if keys.is_excused => Attesters::These(BTreeSet::new()),
             Some(seen @ (Fallback::Harmless | Fallback::Signs(_))) => Attesters::These(seen.attesters()),
             Some(Fallback::Unexamined | Fallback::Unknown(_)) | None => {
                 self.observed.recorded_own_keys.get(name).cloned().map_or(Attesters::Unknown, Attesters::These)
@@ -160,8 +161,9 @@ mod tests {
 
     #[test]
     fn what_is_seen_of_a_node_outweighs_its_record() {
-        let signs = Fallback::Signs(OldKeys { sources: [("/a.json".to_owned(), keys(&[1, 3]))].into(), ..OldKeys::default() });
-        assert_eq!(held(Some(signs), Some(&[])), Some(Attesters::These(keys(&[1]))));
+        let old = OldKeys { sources: [("/a.json".to_owned(), keys(&[1, 3]))].into(), is_behind_lock: true, ..OldKeys::default() };
+        assert_eq!(held(Some(Fallback::Signs(old.clone())), Some(&[])), Some(Attesters::These(keys(&[1]))));
+        assert_eq!(held(Some(Fallback::Signs(OldKeys { is_excused: true, ..old })), None), None, "nothing would sign");
         assert_eq!(held(Some(Fallback::Harmless), Some(&[1])), None);
     }
 

@@ -3,7 +3,8 @@
 //! 1. `ssh` logs in with the system's client, and `remote` calls the hosts' script.
 //! 2. `fleet` locks all hosts, and observes their files and the replicas' status. `setup` decides what a node's raw facts mean.
 //! 3. `session` keeps the folder together with those connections and the last observation.
-//! 4. `examination` probes the nodes, and finds the `bypass` and the `fallback` of each. Until then, neither counts as harmless.
+//! 4. `examination` probes the nodes until `exposure` has decided the `bypass` and the `fallback` of each. Until then, neither counts
+//!    as harmless.
 //! 5. `stage` derives the stage of the move from what `move_facts` collects, without any IO. Every command asks it what is allowed.
 //!
 //! `old_keys` describes the keys with which a node could sign by itself, and `key_guard` keeps each such key from all other nodes.
@@ -22,6 +23,7 @@ pub mod companion_files;
 pub mod companion_view;
 mod discovery;
 pub mod examination;
+mod exposure;
 pub mod fallback;
 pub mod finding;
 pub mod fleet;
@@ -37,6 +39,7 @@ pub mod probe;
 pub mod record;
 pub mod release;
 pub mod remote;
+mod remote_signers;
 pub mod session;
 pub mod setup;
 pub mod ssh;

@@ -111,6 +111,8 @@ pub struct ObservedNode {
     /// The way in which the node may sign beside the cluster, or `None` if the examination has found none.
     pub bypass: Option<Bypass>,
     pub fallback: Fallback,
+    /// The attesters that the cluster does not know in each of the node's own keystores and variables, which it no longer reads.
+    pub stray_keys: BTreeMap<String, BTreeSet<Address>>,
     /// True if the node runs, and has neither a keystore nor an attester in its variables.
     pub runs_without_keys: bool,
     pub has_preferred_peers: bool,

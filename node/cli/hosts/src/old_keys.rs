@@ -23,6 +23,11 @@ pub struct OldKeys {
     pub files: BTreeMap<String, OldKeyFile>,
     /// The sources that only the operator can take away, each with the reason.
     pub obstacles: BTreeMap<String, String>,
+    /// True if the node's own files name a table that is locked.
+    pub is_behind_lock: bool,
+    /// True if the keys hold back no other node's, because the node needs them behind that lock: it has never run with Ollin's
+    /// settings, or it returns to that table. Nothing signs during a move or a way back until some node has its keys.
+    pub is_excused: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -60,9 +65,7 @@ impl OldKeys {
     /// Says what the operator must take away, if there is anything.
     pub fn operator_task(&self, node: &ObservedNode) -> Option<String> {
         let reason = self.obstacles.values().next()?;
-        let place =
-            |source: &String| if is_variable(source) { format!("the variable {source}") } else { node.path_on_host(source) };
-        let places = first_few(&self.obstacles.keys().map(place).collect());
+        let places = places_of(node, self.obstacles.keys());
         Some(
             format!("move {places} from its host to offline storage, which Ollin cannot do ({reason})")
                 .replace(char::is_control, " "),
@@ -77,6 +80,12 @@ impl OldKeys {
         };
         self.files.iter().map(line).collect()
     }
+}
+
+/// Names the first few `sources` as the operator finds them on the node's host.
+pub(crate) fn places_of<'a>(node: &ObservedNode, sources: impl Iterator<Item = &'a String>) -> String {
+    let place = |source: &String| if is_variable(source) { format!("the variable {source}") } else { node.path_on_host(source) };
+    first_few(&sources.map(place).collect()).replace(char::is_control, " ")
 }
 
 fn is_variable(source: &str) -> bool {

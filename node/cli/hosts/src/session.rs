@@ -8,7 +8,7 @@ use ollin_console::errln;
 use ollin_folder::source::{OVERRIDE_FILE, RenderedCluster, SourceFolder};
 use ollin_schema::{CommandRefused, RefusalCode};
 
-use crate::examination::cache::BypassCache;
+use crate::examination::ProbeCache;
 use crate::fleet::{Fleet, POLL_INTERVAL};
 use crate::observed::{Observed, ObservedNode};
 
@@ -21,7 +21,7 @@ pub struct FolderSession {
     pub folder: SourceFolder,
     pub fleet: Fleet,
     pub observed: Observed,
-    pub bypasses: BypassCache,
+    pub probes: ProbeCache,
     /// True if this command has created the cluster, for which it had to prove that no node can bypass it.
     pub(crate) has_created_cluster: bool,
 }
@@ -32,7 +32,7 @@ impl FolderSession {
         errln!("Reading the hosts.");
         let mut fleet = Fleet::lock(&folder).await?;
         let mut session =
-            Self { observed: fleet.observe().await, folder, fleet, bypasses: BypassCache::default(), has_created_cluster: false };
+            Self { observed: fleet.observe().await, folder, fleet, probes: ProbeCache::default(), has_created_cluster: false };
         session.await_first_requests().await;
         for (name, host) in session.observed.hosts() {
             host.log_driver.iter().for_each(|driver| session.folder.note_log_driver(name.folder(), driver));

@@ -8,7 +8,7 @@ use futures::future::{join, join_all};
 use ollin_apply::report::SecretFilter;
 use ollin_doctor::Diagnosis;
 use ollin_folder::source::{RenderedCluster, SourceFolder};
-use ollin_hosts::fallback::fallback_finding;
+use ollin_hosts::fallback::{fallback_finding, stray_key_finding};
 use ollin_hosts::finding::{CheckTopic, Finding, FindingVerdict};
 use ollin_hosts::observed::{HostName, ObservedCluster, ObservedNode};
 use ollin_hosts::remote::{HostAction, HostFact};
@@ -140,6 +140,7 @@ async fn examine_nodes(checks: NodeChecks<'_>) -> Result<Vec<Finding>> {
         let moved =
             observed.nodes.iter().filter(|(_, node)| checks.session.has_been_moved(node) || node.fallback.old_keys().is_some());
         findings.extend(moved.filter_map(|(name, node)| Some(fallback_finding(name, node, checks.rendered.nodes.get(name)?))));
+        findings.extend(observed.nodes.iter().filter_map(|(name, node)| stray_key_finding(name, node)));
     }
     findings.sort_by(|left, right| left.host.cmp(&right.host));
     Ok(findings)

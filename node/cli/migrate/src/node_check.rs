@@ -3,7 +3,6 @@
 mod access;
 mod keys;
 mod private_peers;
-mod remote_signers;
 mod signers;
 
 use futures::future::join_all;

@@ -11,9 +11,9 @@ use super::interruption::kill_after_the_lock;
 use super::release;
 use super::troubled_way_back::{ensure_stage, stop_after_the_release};
 use crate::drop_in::attester;
-use crate::machines::OperatorSite;
 use crate::machines::folder::WORK_REMAINS;
 use crate::machines::site::{MIGRATE, MIGRATE_BACK, old_keystore};
+use crate::machines::{HostedNode, OperatorSite};
 use crate::program::program;
 
 /// Gives the nodes a second attester with a coinbase of its own, and moves them with the release that the machines have.
@@ -35,6 +35,7 @@ pub(super) async fn upgrade_and_downgrade(site: &mut OperatorSite) -> Result<()>
     upgrade_desk(site).await?;
     // The two releases write different fee ceilings, which a node reads only at its start.
     release::roll_out(site, WORK_REMAINS).await?;
+    site.nodes.iter().try_for_each(HostedNode::ensure_has_no_own_keystore)?;
     ensure!(site.restart_nodes().await? == keystores, "the upgrade has given a node's keystore another meaning");
     site.ensure_working().await?;
 

@@ -10,7 +10,7 @@ use super::{node_release, refusal};
 use crate::drop_in::{SignerClient, attester};
 use crate::machines::folder::{REFUSED, WORK_REMAINS};
 use crate::machines::site::{COINBASE, MIGRATE, MIGRATE_BACK, old_keystore, publisher_of};
-use crate::machines::{KeySource, OperatorSite};
+use crate::machines::{HostedNode, KeySource, OperatorSite};
 use crate::wait::until_ok;
 
 /// The coinbase that the operator chooses while the nodes sign through Ollin.
@@ -66,6 +66,7 @@ async fn move_to_ollin(site: &OperatorSite) -> Result<()> {
     ensure!(!moved.text.contains("still runs without"), "the move warns of what its restarts explain");
     let first_slot = site.chain.clock.slot_now() + 2;
     ensure!(site.is_table_locked().await?, "a node can still use the old table");
+    site.nodes.iter().try_for_each(HostedNode::ensure_has_no_own_keystore)?;
     restart_is_advised_only_while_the_lock_is_seen(site).await?;
     site.nodes[0].restart().await?;
 

@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use alloy_primitives::Address;
-use ollin_hosts::fallback::{Fallback, fallback_finding};
+use ollin_hosts::fallback::{Fallback, fallback_finding, stray_key_finding};
 use ollin_hosts::key_guard::{Attesters, HeldBack, KeyGuard};
 use ollin_hosts::observed::ObservedNode;
+use ollin_hosts::old_keys::OldKeys;
 use ollin_hosts::record::is_keystore;
 
 use super::{AcceptWord, ApplyFindings, ApplyStep, Planner};
@@ -41,18 +42,20 @@ impl<'a> Planner<'a> {
         self.nodes().filter_map(part).collect()
     }
 
-    /// Takes the old keys from a node that does not need them. That needs no restart.
-    pub(super) fn set_keys_aside(self) -> Option<ApplyStep> {
+    /// Takes the old keys from a node that does not need them, if they are `due`. That needs no restart.
+    pub(super) fn set_keys_aside(self, due: fn(Option<&OldKeys>) -> bool) -> Option<ApplyStep> {
         self.observed.cluster.as_ref()?;
-        self.nodes().filter(|(name, node)| self.can_lose_own_keys(name, node)).find_map(|(name, node)| {
-            let places = match &node.fallback {
-                Fallback::Signs(_) => node.fallback.movable_keys()?.places(),
-                // An earlier step of this run lets the host show its keys for the first time.
-                Fallback::Unexamined if self.may_show_old_keys(name, node) => BTreeSet::new(),
-                Fallback::Unexamined | Fallback::Harmless | Fallback::Unknown(_) => return None,
-            };
-            Some(ApplyStep::SetKeysAside { node: name.clone(), places })
-        })
+        self.nodes().filter(|(name, node)| due(node.fallback.old_keys()) && self.can_lose_own_keys(name, node)).find_map(
+            |(name, node)| {
+                let places = match &node.fallback {
+                    Fallback::Signs(_) => node.fallback.movable_keys()?.places(),
+                    // An earlier step of this run lets the host show its keys for the first time.
+                    Fallback::Unexamined if self.may_show_old_keys(name, node) => BTreeSet::new(),
+                    Fallback::Unexamined | Fallback::Harmless | Fallback::Unknown(_) => return None,
+                };
+                Some(ApplyStep::SetKeysAside { node: name.clone(), places })
+            },
+        )
     }
 
     fn may_show_old_keys(self, name: &str, node: &ObservedNode) -> bool {
@@ -65,7 +68,12 @@ impl<'a> Planner<'a> {
         // A node that may have signed alone a moment ago would look harmless without its keys.
         let may_sign_alone = node.bypass.is_some() && (node.variables.is_some() || !has_word);
         let is_closed = self.wanted.has_moved(node) || self.wanted.history.is_old_database_closed || has_word;
-        let has_locked_table = node.runs_without(&self.wanted.cluster_id) && node.database_in_use().is_some();
+        // A node on a locked table signs nothing, and keeps crashing, so it is as often seen stopped as running.
+        let has_locked_table = if node.variables.is_some() {
+            node.runs_without(&self.wanted.cluster_id) && node.database_in_use().is_some()
+        } else {
+            node.fallback.is_behind_lock()
+        };
         wanted.has_generated_keystore() && is_closed && !may_sign_alone && (has_locked_table || !node.relies_on_own_keys(wanted))
     }
 
@@ -79,6 +87,7 @@ impl<'a> Planner<'a> {
             let list = if is_task { &mut findings.remaining } else { &mut findings.warnings };
             list.push(fallback_finding(name, node, wanted).to_string());
         }
+        findings.remaining.extend(self.nodes().filter_map(|(name, node)| Some(stray_key_finding(name, node)?.to_string())));
     }
 }
 

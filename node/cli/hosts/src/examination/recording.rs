@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_table_that_the_move_has_locked_counts_as_a_record() {
+    fn a_table_that_the_move_has_locked_counts_for_a_node_that_was_never_examined() {
         let keys = NodeKeys { coinbases: [(Address::ZERO, Address::ZERO)].into(), ..NodeKeys::default() };
         let before = BeforeMove {
             databases: [("a".to_owned(), Some("url".to_owned())), ("b".to_owned(), None)].into(),

@@ -34,7 +34,7 @@ impl FolderSession {
             async { anyhow::Ok(self.read_old_keys(name, &sources).await?.decide(&sources, self.folder.proof_of_keys()?)) };
         found.await.unwrap_or_else(|error| {
             let obstacles = sources.keys().map(|source| (source.clone(), hide_keys(&format!("{error:#}")))).collect();
-            OldKeys { sources, files: BTreeMap::new(), obstacles }
+            OldKeys { sources, obstacles, ..OldKeys::default() }
         })
     }
 

@@ -85,6 +85,8 @@ pub(crate) enum NodeCheck {
     TakesFiles,
     /// The node can read its keystore when it has no database.
     ReadsKeystore,
+    /// The node reaches each remote signer in the keystore that it gets.
+    ReachesSigners,
 }
 
 /// The answer to each [`Inquiry`] that was made.

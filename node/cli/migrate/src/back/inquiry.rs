@@ -60,7 +60,7 @@ impl WayBack<'_> {
                 answers.old_attesters.insert(name, keys.map(|keys| keys.coinbases.into_keys().collect()));
             }
             Inquiry::Check(name, check) => {
-                let fault = self.fault_of(&name, check).await?;
+                let fault = self.fault_of(&name, check, answers).await?;
                 answers.faults.insert((name, check), fault);
             }
             Inquiry::OwnFiles(left_out) => {
@@ -116,12 +116,18 @@ impl WayBack<'_> {
         }
     }
 
-    async fn fault_of(&self, name: &str, check: NodeCheck) -> Result<Option<String>> {
+    async fn fault_of(&self, name: &str, check: NodeCheck, answers: &Answers) -> Result<Option<String>> {
         Ok(match check {
             NodeCheck::CannotSign => {
                 self.first_fault(&[self.checks().signer(name, &self.session.observed.nodes[name], None).await])
             }
             NodeCheck::TakesFiles => self.first_fault(&self.checks().obstacles(name).await),
+            NodeCheck::ReachesSigners => {
+                let new = answers.keystores.as_ref().and_then(|keystores| keystores.get(name));
+                let mut files = new.map(|node| node.signing_files.clone()).unwrap_or_default();
+                files.extend(self.settings_file(name, None)?);
+                self.first_fault(&self.session.fleet.try_remote_signers(name, &files, None).await)
+            }
             NodeCheck::ReadsKeystore => {
                 let error = self.keys_without_database(name).await?.err();
                 error.map(|error| format!("{name} could not read its new keystore: {error:#}"))

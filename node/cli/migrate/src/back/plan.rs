@@ -150,6 +150,10 @@ impl WayBackPlan {
         if facts.record.destination != Destination::Postgres {
             require_passed(facts, name, NodeCheck::ReadsKeystore)?;
         }
+        // After the release nothing signs, so a signer that is away for a moment must not hold the node's files back.
+        if self.releases_keys {
+            require_passed(facts, name, NodeCheck::ReachesSigners)?;
+        }
         if facts.is_resumed {
             return Ok(());
         }

@@ -59,7 +59,7 @@ pub(crate) fn healthy_facts() -> PlanFacts {
 
 fn healthy_answers() -> Answers {
     let names = || NODES.map(str::to_owned);
-    let checks = [NodeCheck::CannotSign, NodeCheck::TakesFiles, NodeCheck::ReadsKeystore];
+    let checks = [NodeCheck::CannotSign, NodeCheck::TakesFiles, NodeCheck::ReadsKeystore, NodeCheck::ReachesSigners];
     let harmless = names().map(|name| (name, ObservedNode { fallback: Fallback::Harmless, ..ObservedNode::default() }));
     Answers {
         keystores: Some(

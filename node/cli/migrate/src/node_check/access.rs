@@ -81,7 +81,11 @@ impl NodeChecks<'_> {
         let attesters = keys.coinbases.keys().copied().filter(|key| keys.at_companion.contains(key)).collect();
         let keystore = topic.ok(format!("it can read {}", counted(keys.coinbases.len(), "attester")));
         let login = self.login(name, wanted, &attesters).await;
-        [vec![keystore, login], self.remote_signers(name, &wanted.signing_files).await].concat()
+        [
+            vec![keystore, login],
+            self.session.fleet.try_remote_signers(name, &wanted.signing_files, wanted.signer_url.as_deref()).await,
+        ]
+        .concat()
     }
 
     async fn login(self, name: &str, wanted: &RenderedNode, attesters: &BTreeSet<Address>) -> Finding {

@@ -1,5 +1,6 @@
 //! Checks that old keys are set aside, and that no node gets a key with which another can sign by itself.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 
 use alloy_primitives::Address;
@@ -94,6 +95,23 @@ fn a_node_keeps_old_keys_that_it_uses_or_may_just_have_used() {
     assert!(sets_aside(|node| node.variables = None), "it is stopped");
     assert!(!sets_aside(|node| drop(node.variables.as_mut().unwrap().remove("KEY_STORE_DIRECTORY"))), "it runs with them");
     assert!(!sets_aside(|node| (node.variables, node.bypass) = (None, Some(Bypass::OwnKeys))), "it has lost its settings");
+}
+
+#[test]
+fn a_node_behind_the_locked_table_gets_its_files_before_it_loses_its_old_keys() {
+    let mut model = with_new_node(Fallback::Harmless);
+    let keys = movable(1).old_keys().cloned().unwrap();
+    node(&mut model, "b").fallback = Fallback::Signs(OldKeys { is_behind_lock: true, is_excused: true, ..keys });
+    let steps = model.plan().unwrap().steps;
+    assert_matches!(&steps[..], [ApplyStep::Deliver { .. }, .., ApplyStep::SetKeysAside { .. }]);
+}
+
+#[test]
+fn a_key_in_a_folder_that_the_node_no_longer_reads_is_a_task() {
+    let mut model = HostsModel::signing();
+    node(&mut model, "a").stray_keys = [(PATH.to_owned(), keys(9))].into();
+    let tasks = model.plan().unwrap().findings.remaining.concat();
+    assert!([PATH, "0x0909", "`keys` in the cluster's folder"].iter().all(|part| tasks.contains(part)), "{tasks}");
 }
 
 #[test]

@@ -87,6 +87,13 @@ fn only_the_destination_gets_keys_and_no_attester_is_lost() {
 }
 
 #[test]
+fn no_key_is_released_for_a_node_that_misses_a_remote_signer() {
+    let misses: Change = |facts| fail_b(facts, NodeCheck::ReachesSigners);
+    check(&[misses], "b fails");
+    check(&[misses, |facts| facts.cluster.as_mut().unwrap().released.extend([ATTESTER])], "keys [a, b]");
+}
+
+#[test]
 fn a_key_that_signs_elsewhere_goes_to_no_node() {
     let other_signer: Change = |facts| {
         facts.record.attesters.extend([OTHER]);
