@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 pub(crate) use access::AccessLost;
 use alloy_primitives::Address;
 use anyhow::{Context, Result, anyhow, bail, ensure};
+use futures::future::join;
 use ollin_client::ReplicaHealth;
 use ollin_console::errln;
 use ollin_folder::source::{FileChanges, Files, RenderedCluster};
@@ -123,10 +124,14 @@ impl<'a> StepExecutor<'a> {
         if let (HostAction::Restart { .. }, HostName::Replica(id)) = (action, name)
             && self.observed.replicas[id].pending.is_none()
         {
-            during.reached_before =
-                if self.observed.host(name).is_running { self.reached_hosts(*id).await } else { ReachedHosts::new() };
+            (during.reached_before, during.logins_before) = if self.observed.host(name).is_running {
+                join(self.reached_hosts(*id), self.logins_at(*id)).await
+            } else {
+                (ReachedHosts::new(), BTreeSet::new())
+            };
         } else if matches!(action, HostAction::Confirm) {
             after.reached_before.clear();
+            after.logins_before.clear();
         }
         let mut facts = record_files([during, after], self.run)?;
         facts.insert("ollin".to_owned(), OLLIN_SCRIPT.into());
@@ -170,7 +175,12 @@ impl<'a> StepExecutor<'a> {
             .wait(self.timeout, async || {
                 let status = port.status().await?;
                 ensure!(ReplicaHealth::of(&status) >= required, fault(&status));
-                if is_moving { Ok(()) } else { self.require_reached(&self.observed.host(&name).record.reached_before).await }
+                if is_moving {
+                    return Ok(());
+                }
+                let record = &self.observed.host(&name).record;
+                self.require_reached(&record.reached_before).await?;
+                self.require_logins(id, &status, &record.logins_before).await
             })
             .await;
         if let Err(error) = outcome {

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use anyhow::{Context, Result};
+use futures::future::join;
 use ollin_console::errln;
 use ollin_folder::source::{CERTIFICATE, Files, RenderedCluster, Renewal, Standing};
 use ollin_hosts::fleet::{POLL_INTERVAL, SETTLING_TIMEOUT};
@@ -121,7 +122,8 @@ async fn perform(session: &mut FolderSession, rendered: &RenderedCluster, argume
         let planner = Planner::new(&wanted, &hosts, &arguments.consent);
         let executor = StepExecutor::without_release(session, (&wanted, &files), planner, (&run, arguments.timeout()));
         let is_voter = hosts.cluster.iter().filter_map(|cluster| cluster.members.get(&id)).all(|member| member.is_voter);
-        wanted.history.renewal = Some(Renewal { replica: id, is_voter, reached_before: executor.reached_hosts(id).await });
+        let (reached_before, logins_before) = join(executor.reached_hosts(id), executor.logins_at(id)).await;
+        wanted.history.renewal = Some(Renewal { replica: id, is_voter, reached_before, logins_before });
     }
     // Before the removal: without this record, the next run would take the replica for one that the operator has removed.
     session.folder.history.renewal.clone_from(&wanted.history.renewal);

@@ -1,5 +1,8 @@
 //! Ranks how much a running replica contributes to the signing.
 
+use std::collections::BTreeSet;
+
+use ollin_schema::release::is_earlier;
 use ollin_schema::view::{ClusterPhase, ClusterStatus, FitnessName, RestartEffect, WarningCode};
 use serde::{Deserialize, Serialize};
 
@@ -49,6 +52,21 @@ impl ReplicaHealth {
             Self::Working
         }
     }
+}
+
+/// Returns the logins that reach the replica with this `status`.
+pub fn reaching_logins(status: &ClusterStatus) -> BTreeSet<String> {
+    status.official_nodes.iter().flat_map(|nodes| nodes.reaching_logins.iter().cloned()).collect()
+}
+
+/// Returns the logins that reach one of the `others`, and not the `restarted` replica. That replica works as well as before only
+/// if there is none. A node that is down reaches nobody, so it holds up nothing.
+pub fn locked_out_logins<'a>(restarted: &ClusterStatus, others: impl IntoIterator<Item = &'a ClusterStatus>) -> BTreeSet<String> {
+    // The previous release does not say who reaches it.
+    if is_earlier(&restarted.version, "0.10.0") {
+        return BTreeSet::new();
+    }
+    &BTreeSet::from_iter(others.into_iter().flat_map(reaching_logins)) - &reaching_logins(restarted)
 }
 
 /// Returns the fault of a replica whose mode serves none of its cluster's attesters.

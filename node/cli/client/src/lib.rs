@@ -20,5 +20,5 @@ mod stop_rule;
 pub use admin_key::AdminKey;
 pub use client::{AdminClient, AdminError, CreationTried};
 pub use error::CliError;
-pub use health::{ReplicaHealth, wrong_mode};
+pub use health::{ReplicaHealth, locked_out_logins, reaching_logins, wrong_mode};
 pub use stop_rule::{NeededKey, StopObstacle, StopRule, VoterState};

@@ -29,6 +29,9 @@ pub struct AppliedRecord {
     /// The nodes' access before a restart of this replica that is not confirmed yet.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub reached_before: ReachedHosts,
+    /// The logins that have reached this replica before that restart.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub logins_before: BTreeSet<String>,
     /// The way back of each cluster that this host has been part of, by the cluster's id. It outlasts that cluster.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub ways_back: BTreeMap<String, WayBackRecord>,

@@ -29,6 +29,9 @@ const MIN_LOG_INTERVAL: Duration = Duration::from_secs(1);
 /// long because duties may be epochs apart.
 const EARLY_CLAIM_RETENTION: Duration = Duration::from_secs(3600);
 
+/// The time for which a login counts as reaching this replica. A companion probes each replica every second.
+const REACH_LIFETIME: Duration = Duration::from_secs(10);
+
 /// A shared record of the official nodes that sent requests to this process, and of the requests that it refused.
 ///
 /// Clones share the same data. Each lock is held for one update at a time.
@@ -55,6 +58,8 @@ pub struct PortActivitySnapshot {
     pub lacks_leader: bool,
     /// The official nodes that have sent requests, sorted by name.
     pub nodes: Vec<NodeLastSeen>,
+    /// The logins that have lately sent this replica a probe or a periodic statement. Without a secrets file, the name is empty.
+    pub reaching_logins: BTreeSet<String>,
     pub refusals: Vec<RefusalSummary>,
     /// The time by which an official node recently claimed a duty too early, according to this leader's clock. It suggests that
     /// the node's clock and the leader's clock differ. `None` if no claim was early in the last hour.
@@ -110,6 +115,7 @@ struct ActivityTable {
     closed_because: Option<String>,
     lacks_leader: bool,
     nodes: BTreeMap<String, Instant>,
+    reached_at: BTreeMap<String, Instant>,
     /// The nodes that have their own metric series. Only the first [`MAX_TRACKED_NODES`] nodes get one, because a series cannot
     /// be removed.
     nodes_with_metrics: BTreeSet<String>,
@@ -148,6 +154,12 @@ impl PortActivity {
             closed_because: book.closed_because.clone(),
             lacks_leader: book.lacks_leader,
             nodes: book.nodes.iter().map(|(node, at)| NodeLastSeen { node: node.clone(), ago: at.elapsed() }).collect(),
+            reaching_logins: book
+                .reached_at
+                .iter()
+                .filter(|(_, at)| at.elapsed() < REACH_LIFETIME)
+                .map(|(login, _)| login.clone())
+                .collect(),
             refusals: book.refusals.iter().map(refusals).collect(),
             asked_early: book.early.filter(|(_, at)| at.elapsed() < EARLY_CLAIM_RETENTION).map(|(by, _)| by),
             all_revoked: book.all_revoked,
@@ -315,6 +327,11 @@ impl PortActivity {
         }
     }
 
+    /// Records that `login` reaches this replica. A claim must not count, because anybody may see which logins do.
+    pub(crate) fn record_reach(&self, login: Option<&LoginName>) {
+        self.table.lock().reached_at.insert(login.map(ToString::to_string).unwrap_or_default(), Instant::now());
+    }
+
     pub(crate) fn record_request(&self, node: String, present: Option<Duration>) {
         let ActivityTable { nodes, nodes_with_metrics: measured, .. } = &mut *self.table.lock();
         if measured.len() < MAX_TRACKED_NODES {
@@ -364,6 +381,7 @@ impl Default for ActivityTable {
             closed_because,
             lacks_leader: false,
             nodes: BTreeMap::new(),
+            reached_at: BTreeMap::new(),
             nodes_with_metrics: BTreeSet::new(),
             refusals: BTreeMap::new(),
             early: None,

@@ -159,7 +159,11 @@ async fn answer_statements(
             Ok(SessionAction::End) => return Ok(()),
             Ok(SessionAction::Execute(portal)) => {
                 client.require_current_secret(access)?;
-                if client.kind == ClientKind::Companion && matches!(*portal.statement, Statement::Harmless(_)) {
+                let is_probe = client.kind == ClientKind::Companion && matches!(*portal.statement, Statement::Harmless(_));
+                if is_probe || matches!(*portal.statement, Statement::DeleteStuck(_)) {
+                    service.activity.record_reach(client.login.as_ref().map(Login::holder_name).as_ref());
+                }
+                if is_probe {
                     // A companion probes with `SELECT 1` every second. A failed probe does not affect any duty, so it is not
                     // counted as a refusal.
                     session.conclude(execute::probe(&service.claims, &state.schemas, &portal).await, &mut wire.outbox);

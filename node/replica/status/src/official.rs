@@ -49,8 +49,17 @@ pub(crate) fn section(
         let closed_because = Some("neither OLLIN_DATABASE_PORT nor OLLIN_SIGNER_PORT is set".to_owned());
         PortActivitySnapshot { closed_because, ..PortActivitySnapshot::default() }
     };
-    let PortActivitySnapshot { closed_because, lacks_leader, mut nodes, refusals, asked_early, exposed_logins, standby, .. } =
-        activity.map(PortActivity::snapshot).or_else(|| family.map(off))?;
+    let PortActivitySnapshot {
+        closed_because,
+        lacks_leader,
+        mut nodes,
+        reaching_logins,
+        refusals,
+        asked_early,
+        exposed_logins,
+        standby,
+        ..
+    } = activity.map(PortActivity::snapshot).or_else(|| family.map(off))?;
     nodes.sort_by_key(|node| node.ago);
     let at_ms = |ago| millis(ollin_clock::now().saturating_sub(ago));
     let refusal = |RefusalSummary { reason, count, last, ago }| OfficialRefusal {
@@ -72,6 +81,7 @@ pub(crate) fn section(
         closed_because,
         lacks_leader,
         nodes: nodes.into_iter().map(|NodeLastSeen { node, ago }| OfficialNode { node, last_asked_ms: at_ms(ago) }).collect(),
+        reaching_logins,
         liveness: Vec::new(),
         without_node: None,
         drained: log.drop_in().drained_nodes().iter().map(ToString::to_string).collect(),

@@ -1,5 +1,7 @@
 //! The section of the cluster status about the official nodes that sign through the cluster.
 
+use std::collections::BTreeSet;
+
 use alloy_primitives::Address;
 use ollin_protocol::official::Family;
 use serde::{Deserialize, Serialize};
@@ -26,6 +28,9 @@ pub struct OfficialNodesSection {
     pub lacks_leader: bool,
     /// The official nodes that have sent requests to this replica, most recent first. *Admin only.*
     pub nodes: Vec<OfficialNode>,
+    /// The logins that have reached this replica in the last ten seconds. A reader without the admin key gets a hash of each name.
+    #[serde(default)]
+    pub reaching_logins: BTreeSet<String>,
     /// The official nodes that any replica has heard, and whose login still exists.
     #[serde(default)]
     pub liveness: Vec<KnownNode>,

@@ -2,6 +2,8 @@
 //!
 //! Each function names every field and uses no `..`, so that the author of a new field must choose whether it is public.
 
+use alloy_primitives::{hex, keccak256};
+
 use super::{
     AttestersWithoutNode, ClusterHealth, ClusterStatus, KnownNode, L1Endpoint, L1Section, MemberStatus, MessageAudience,
     NativePublisher, OfficialNodesSection, SlashingSection, SlashingTarget, StatusWarning,
@@ -116,6 +118,7 @@ fn public_official_nodes(section: &OfficialNodesSection) -> OfficialNodesSection
         database: section.database.clone(),
         attesters: section.attesters.clone(),
         closed_because: section.closed_because.clone(),
+        reaching_logins: section.reaching_logins.iter().map(|login| hex::encode(&keccak256(login)[..8])).collect(),
         liveness: section.liveness.iter().map(public_node).collect(),
         without_node: section.without_node.as_ref().map(without_attesters),
         advice: public_warnings(&section.advice),

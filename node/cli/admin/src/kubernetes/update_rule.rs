@@ -5,9 +5,10 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ollin_client::{ReplicaHealth, StopRule, VoterState};
+use ollin_client::{ReplicaHealth, StopRule, VoterState, locked_out_logins};
 use ollin_hosts::health::fault;
 use ollin_schema::view::{ClusterPhase, ClusterStatus};
+use ollin_text::counted;
 
 /// The names of the ports through which official nodes sign.
 const PORTS_FOR_NODES: [&str; 2] = ["database", "signer"];
@@ -43,6 +44,8 @@ pub(super) struct UpdateRule {
     health: Option<ReplicaHealth>,
     /// The ports for official nodes that most pods had at the first look, if those pods signed.
     ports: Option<Vec<&'static str>>,
+    /// The logins that missed one outdated pod alone at the first look. A node's broken path to that replica blocks no update.
+    broken_paths: Option<BTreeMap<u64, BTreeSet<String>>>,
 }
 
 impl UpdateRule {
@@ -98,6 +101,14 @@ impl UpdateRule {
                 > pods.len()
         };
         self.ports.get_or_insert_with(|| PORTS_FOR_NODES.into_iter().filter(is_common).collect());
+        self.broken_paths.get_or_insert_with(|| {
+            let missed = |pod: &ReplicaPod| Some(locked_out_logins(pod.status()?, pods.values().filter_map(ReplicaPod::status)));
+            let is_missed_once =
+                |login: &String| pods.values().filter_map(missed).filter(|logins| logins.contains(login)).count() == 1;
+            // A pod that does not serve misses all logins for a reason of its own.
+            let serving = pods.iter().filter(|(_, pod)| pod.is_outdated && pod.health() >= ReplicaHealth::Serving);
+            serving.filter_map(|(id, pod)| Some((*id, missed(pod)?.into_iter().filter(is_missed_once).collect()))).collect()
+        });
     }
 
     fn missing_port(&self, pod: &ReplicaPod) -> Option<&'static str> {
@@ -117,6 +128,16 @@ impl UpdateRule {
                 ollin_client::wrong_mode(status).map_or_else(|| fault(status), str::to_owned)
             ));
         }
+        let was_broken =
+            |login: &String| self.broken_paths.iter().filter_map(|paths| paths.get(&id)).any(|logins| logins.contains(login));
+        let locked_out = locked_out_logins(status, pods.values().filter_map(ReplicaPod::status));
+        let locked_out = locked_out.iter().filter(|login| !was_broken(login)).count();
+        if locked_out > 0 {
+            return Some(format!(
+                "has locked out {} that the other replicas let in: check the nodes' Secret, the certificates and the network policy",
+                counted(locked_out, "login")
+            ));
+        }
         let rule = StopRule::of(status);
         if rule.awaits_key_comparison && pods[&id].takes_part() {
             return Some("has not compared its keys with the others' yet".to_owned());
@@ -134,9 +155,13 @@ impl ReplicaPod {
     }
 
     fn health(&self) -> ReplicaHealth {
+        self.status().map_or(ReplicaHealth::Failing, ReplicaHealth::of)
+    }
+
+    fn status(&self) -> Option<&ClusterStatus> {
         match &self.state {
-            PodState::Down(_) | PodState::Stuck(_) | PodState::Silent(_) => ReplicaHealth::Failing,
-            PodState::Answers(status) => ReplicaHealth::of(status),
+            PodState::Down(_) | PodState::Stuck(_) | PodState::Silent(_) => None,
+            PodState::Answers(status) => Some(status),
         }
     }
 }

@@ -5,12 +5,15 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use futures::future::join_all;
+use ollin_client::{locked_out_logins, reaching_logins};
 use ollin_folder::source::logins::secrets;
 use ollin_folder::source::text_of;
 use ollin_hosts::companion_files::{COMPANION_HOSTS, COMPANION_SECRET};
 use ollin_hosts::companion_view::CompanionView;
+use ollin_hosts::list::first_few;
 use ollin_hosts::probe::{NodeState, ProbeReply, ProbeRequest};
 use ollin_hosts::record::ReachedHosts;
+use ollin_schema::view::ClusterStatus;
 use serde::de::IgnoredAny;
 
 use super::StepExecutor;
@@ -55,6 +58,32 @@ impl StepExecutor<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Returns the logins that reach replica `id`. Unlike the companions' views, this covers nodes whose hosts cannot be asked.
+    pub(crate) async fn logins_at(&self, id: u64) -> BTreeSet<String> {
+        self.status_of(id).await.iter().flat_map(reaching_logins).collect()
+    }
+
+    /// Fails if a login that has reached replica `id` `before` its restart now reaches only the others.
+    pub(super) async fn require_logins(&self, id: u64, status: &ClusterStatus, before: &BTreeSet<String>) -> Result<()> {
+        if before.is_subset(&reaching_logins(status)) {
+            return Ok(());
+        }
+        let others =
+            join_all(self.observed.replicas.keys().filter(|other| **other != id).map(|other| self.status_of(*other))).await;
+        let lost = &locked_out_logins(status, others.iter().flatten()) & before;
+        ensure!(
+            lost.is_empty(),
+            "the login {} reaches the other replicas, and no longer this one: give its companion the files that the folder has for it",
+            first_few(&lost)
+        );
+        Ok(())
+    }
+
+    async fn status_of(&self, id: u64) -> Option<ClusterStatus> {
+        let replica = self.observed.replicas.get(&id)?;
+        self.fleet.admin_port(id, &replica.host.files).await.ok()?.status().await.ok()
     }
 
     pub(super) async fn access_of(&self, node: &str) -> NodeAccess {

@@ -43,7 +43,12 @@ impl StepExecutor<'_> {
             port.change_members(&MemberChange::Promote { replica }, self.timeout).await?;
         }
         // A certificate that the companions refuse must not reach a second replica.
-        self.wait(self.timeout, async || self.require_reached(&renewal.reached_before).await).await
+        let own = self.fleet.admin_port(id, &host.files).await?;
+        let is_reached = async || {
+            self.require_reached(&renewal.reached_before).await?;
+            self.require_logins(id, &own.status().await?, &renewal.logins_before).await
+        };
+        self.wait(self.timeout, is_reached).await
     }
 
     async fn port_of_another(&self, id: u64) -> Result<AdminPort> {

@@ -25,6 +25,9 @@ pub struct Renewal {
     pub is_voter: bool,
     /// The names by which each node's companion has reached the replica.
     pub reached_before: BTreeMap<String, BTreeSet<String>>,
+    /// The logins that have reached the replica, also from nodes whose hosts cannot be asked.
+    #[serde(default)]
+    pub logins_before: BTreeSet<String>,
 }
 
 /// Checks whether a host's file changes with a renewal.

@@ -15,10 +15,12 @@ fn outdated_pods() -> Pods {
     let pod = |id| {
         let mut status = well();
         (status.replica.id, status.replica.raft_id, status.replica.signs_only) = (ReplicaId::new(id), id, true);
+        env!("CARGO_PKG_VERSION").clone_into(&mut status.version);
         status.l1.endpoints.push(L1Endpoint { url: None, healthy: true, head: None, error: None });
         status.official_nodes = Some(OfficialNodesSection {
             ports_open: true,
             attesters: status.attesters.clone(),
+            reaching_logins: ["node-1", "node-2"].map(str::to_owned).into(),
             ..OfficialNodesSection::default()
         });
         let class = Some(FitnessName::Fit);
@@ -68,6 +70,23 @@ fn pods_with(fault: impl Fn(&mut ReplicaPod), ids: &[u64]) -> Pods {
     let mut pods = outdated_pods();
     pods.iter_mut().filter(|(id, _)| ids.contains(id)).for_each(|(_, pod)| fault(pod));
     pods
+}
+
+#[test]
+fn an_update_stops_at_the_first_pod_that_locks_a_node_out_and_not_for_a_node_that_is_down() {
+    let lose_node =
+        |pod: &mut ReplicaPod| status_of(pod).official_nodes.as_mut().unwrap().reaching_logins.retain(|login| login != "node-2");
+    for pods in [outdated_pods(), pods_with(lose_node, &[3])] {
+        assert_matches!(update(pods, lose_node), (replaced, Wait(reason)) if replaced == [2] && reason.contains("locked out 1 login"));
+    }
+    assert_eq!(update(pods_with(lose_node, &[1, 2, 3]), lose_node).1, Done, "the node is down");
+    let keep_broken_path = |pod: &mut ReplicaPod| {
+        if status_of(pod).replica.raft_id == 3 {
+            lose_node(pod);
+        }
+    };
+    assert_eq!(update(pods_with(lose_node, &[3]), keep_broken_path).1, Done, "it has never reached that replica");
+    assert_matches!(update(pods_with(lose_node, &[2, 3]), lose_node), (replaced, Wait(_)) if replaced == [2]);
 }
 
 #[test]

@@ -59,7 +59,8 @@ fn a_certificate_is_renewed_only_while_all_others_are_healthy() {
 #[test]
 fn a_replica_that_has_left_for_its_renewal_is_not_taken_for_a_removed_one() {
     let leave = |wanted: &mut Wanted, observed: &mut Observed| {
-        wanted.history.renewal = Some(Renewal { replica: 1, is_voter: true, reached_before: [].into() });
+        wanted.history.renewal =
+            Some(Renewal { replica: 1, is_voter: true, reached_before: [].into(), logins_before: [].into() });
         observed.cluster.as_mut().unwrap().members.remove(&1);
         observed.replicas.get_mut(&2).unwrap().health = Some(ReplicaHealth::Serving);
     };
