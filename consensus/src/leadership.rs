@@ -116,7 +116,12 @@ impl Leadership {
         self.inner.shared.pace.get()
     }
 
-    /// Returns Raft's timers at the present pace.
+    /// Returns the pace that a quorum needs now. Unlike [`Self::pace`], it falls as soon as a slow spell is over.
+    pub fn present_pace(&self) -> Pace {
+        self.inner.shared.pace.present()
+    }
+
+    /// Returns Raft's timers at the pace.
     pub fn timers(&self) -> RaftTimers {
         self.inner.shared.pace.timers()
     }
@@ -179,16 +184,14 @@ impl Leadership {
         next(metrics.cluster_committed.map(|id| id.index))..next(metrics.last_log_index)
     }
 
-    /// Returns the time that the latest entries may need to reach a voter, which grows with their size.
+    /// Returns the time that the latest entries may need to reach a voter in a quick cluster, which grows with their size.
     pub fn append_timeout(&self) -> Duration {
         let voters = self.metrics().membership_config.voter_ids().collect::<Vec<_>>();
         voters
             .into_iter()
             .filter_map(|voter| self.inner.shared.contacts.append_timeout(voter))
             .min()
-            .unwrap_or_default()
-            // The pace may have risen since these entries were sent.
-            .max(self.pace().extend(transfer_timeout(0)))
+            .unwrap_or_else(|| transfer_timeout(0))
     }
 
     /// Returns the leader if this replica has relayed requests to it for `timeout` without a result.

@@ -5,6 +5,8 @@
 //! the processor. The pace is the least time that suffices for a quorum of the voters. One host can therefore neither raise nor
 //! lower it, and a slow leader beside a quick quorum misses its timeouts and is replaced.
 //!
+//! The pace falls slowly, so that leases and requests survive the next slow spell. The *present pace* does not, and judges the leader.
+//!
 //! No safety rule depends on the pace. It never shortens a timeout.
 
 mod estimate;

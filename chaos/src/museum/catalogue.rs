@@ -351,6 +351,9 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::PaceFixed), rule: "V", place: "consensus/src/pace/estimate.rs", catchers: &[
         Test(Chaos, "simulation::slow_cluster::tests::a_slow_cluster_signs_at_the_stated_limits", "SlowClusterStops"),
     ] },
+    Exhibit { fault: Switch(Fault::LeaderJudgedByOldPace), rule: "V", place: "consensus/src/pace/estimate.rs", catchers: &[
+        Test(Chaos, "simulation::faulty_host::tests::a_slow_spell_of_all_hosts_does_not_keep_a_leader_that_half_fails_afterwards", "LongPause"),
+    ] },
     Exhibit { fault: Switch(Fault::OneHostSetsPace), rule: "V", place: "consensus/src/pace/estimate.rs", catchers: &[
         Test(Consensus, "pace::estimate::tests::one_host_raises_no_pace", "another host is slow"),
     ] },

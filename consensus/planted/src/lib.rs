@@ -193,6 +193,8 @@ faults! {
     InactiveLeaderStays = "inactive-leader-stays",
     /// the timers stay as they are configured, however slow the cluster is
     PaceFixed = "pace-fixed",
+    /// the leader is judged by the pace of an earlier slow spell, so one that half fails stays for long
+    LeaderJudgedByOldPace = "leader-judged-by-old-pace",
     /// a replica's pace follows its own delays, although a quorum is quicker
     OneHostSetsPace = "one-host-sets-pace",
     /// a drop-in leader hands over because a spare L1 endpoint is down

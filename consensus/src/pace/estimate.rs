@@ -28,6 +28,17 @@ pub(super) struct Observation {
     /// The round trip to each other member that answers.
     pub(super) round_trips: BTreeMap<RaftId, Duration>,
     pub(super) sync: Option<Duration>,
+    /// The longest sync of the last seconds.
+    pub(super) present_sync: Duration,
+}
+
+/// The time that one replica needs for a step.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Steps {
+    /// The time by its latest syncs, which may be a minute old.
+    pub(super) usual: Duration,
+    /// The time by what has happened in the last seconds. It is never the longer one.
+    pub(super) present: Duration,
 }
 
 /// The pace of one replica, with what it is computed from.
@@ -36,10 +47,15 @@ pub(super) struct PaceEstimate {
     /// The longest step that needs no pace with the configured timers.
     floor: Duration,
     step: Duration,
+    /// The step that a quorum needs now, which falls as soon as a slow spell is over.
+    present_step: Duration,
+    present_sync: Duration,
     updated_at: Instant,
     wake_ups: Samples,
     /// The step that each other member has reported, with the time of the report.
     reports: BTreeMap<RaftId, (Duration, Instant)>,
+    /// The same for the present steps. A member of the previous release reports none, so its usual step counts.
+    present_reports: BTreeMap<RaftId, (Duration, Instant)>,
     /// The time for which the oldest unfinished write or sync has waited. An idle cluster has no other sign of a slow disk.
     pub(super) disk_wait: Duration,
     /// True while this replica leads although it is slower than a quorum, because that quorum elects nobody. The pace then covers
@@ -53,9 +69,12 @@ impl PaceEstimate {
         Self {
             floor: QUICK_STEP.min(floor.heartbeat_timeout() / 2),
             step: Duration::ZERO,
+            present_step: Duration::ZERO,
+            present_sync: Duration::ZERO,
             updated_at: now,
             wake_ups: Samples::default(),
             reports: BTreeMap::new(),
+            present_reports: BTreeMap::new(),
             disk_wait: Duration::ZERO,
             follows_own_step: false,
             slowness: Slowness::default(),
@@ -63,7 +82,15 @@ impl PaceEstimate {
     }
 
     pub(super) fn pace(&self) -> Pace {
-        if self.is_slow(self.step) && !planted(Fault::PaceFixed) { Pace::of_step(self.step) } else { Pace::QUICK }
+        self.pace_for(self.step)
+    }
+
+    pub(super) fn present_pace(&self) -> Pace {
+        self.pace_for(if planted(Fault::LeaderJudgedByOldPace) { self.step } else { self.present_step })
+    }
+
+    fn pace_for(&self, step: Duration) -> Pace {
+        if self.is_slow(step) && !planted(Fault::PaceFixed) { Pace::of_step(step) } else { Pace::QUICK }
     }
 
     pub(super) const fn slowness(&self) -> Slowness {
@@ -74,10 +101,11 @@ impl PaceEstimate {
         step > self.floor
     }
 
-    /// Returns the time that this replica needs for a step.
-    pub(super) fn own_step(&self) -> Duration {
+    pub(super) fn own_steps(&self) -> Steps {
         let Slowness { round_trip, sync, stall, .. } = self.slowness;
-        round_trip.unwrap_or_default() + sync.unwrap_or_default().max(self.disk_wait) + stall
+        let step = |sync: Duration| round_trip.unwrap_or_default() + sync.max(self.disk_wait) + stall;
+        let sync = sync.unwrap_or_default();
+        Steps { usual: step(sync), present: step(sync.min(self.present_sync)) }
     }
 
     pub(super) fn note_wake_up(&mut self, late_by: Duration, now: Instant) {
@@ -86,6 +114,10 @@ impl PaceEstimate {
 
     pub(super) fn note_report(&mut self, member: RaftId, step: Duration, now: Instant) {
         self.reports.insert(member, (step, now));
+    }
+
+    pub(super) fn note_present_report(&mut self, member: RaftId, step: Duration, now: Instant) {
+        self.present_reports.insert(member, (step, now));
     }
 
     /// Raises the pace to twice `too_quick`, at which an election has elected nobody. This covers a delay that nothing measures.
@@ -106,17 +138,25 @@ impl PaceEstimate {
             waits_for_processor: self.wake_ups.latest(LATE_WAKE_UPS.1).filter(|late| *late >= LATE_WAKE_UP).count()
                 >= LATE_WAKE_UPS.0,
         };
-        self.reports.retain(|_, (_, at)| now.saturating_duration_since(*at) < REPORT_LIFETIME);
-        let reported = |id: &RaftId| (*id, self.reports.get(id).map_or(Duration::ZERO, |(step, _)| *step));
-        let of_quorum = with_own(seen.round_trips.keys().map(reported).collect(), self.own_step());
+        self.present_sync = seen.present_sync;
+        for reports in [&mut self.reports, &mut self.present_reports] {
+            reports.retain(|_, (_, at)| now.saturating_duration_since(*at) < REPORT_LIFETIME);
+        }
         let is_voter = |id: &RaftId| seen.configurations.iter().any(|voters| voters.contains(id));
         let farthest = seen.round_trips.iter().filter(|(id, _)| is_voter(id)).map(|(_, round_trip)| *round_trip).max();
-        let step_to_farthest = self.own_step().max(farthest.unwrap_or_default());
-        self.follows_own_step &= self.is_slow(step_to_farthest);
+        let (own, farthest) = (self.own_steps(), farthest.unwrap_or_default());
+        self.follows_own_step &= self.is_slow(own.usual.max(farthest));
         let follows_own_step = self.follows_own_step || planted(Fault::OneHostSetsPace);
-        let needed = of_quorum.map(|step| if follows_own_step { step.max(step_to_farthest) } else { step });
+        let needed = |own: Duration, preferred: &BTreeMap<RaftId, (Duration, Instant)>| {
+            let reported =
+                |id: &RaftId| (*id, preferred.get(id).or(self.reports.get(id)).map_or(Duration::ZERO, |(step, _)| *step));
+            let of_quorum = with_own(seen.round_trips.keys().map(reported).collect(), own);
+            of_quorum.map_or(Duration::ZERO, |step| if follows_own_step { step.max(own).max(farthest) } else { step })
+        };
+        let (needed, needed_now) = (needed(own.usual, &self.reports), needed(own.present, &self.present_reports));
         let half_lives = now.saturating_duration_since(self.updated_at).div_duration_f64(HALF_LIFE);
-        self.step = self.step.mul_f64(0.5_f64.powf(half_lives)).max(needed.unwrap_or_default()).min(SLOWEST_STEP);
+        self.step = self.step.mul_f64(0.5_f64.powf(half_lives)).max(needed).min(SLOWEST_STEP);
+        self.present_step = needed_now.min(self.step);
         self.updated_at = now;
     }
 }
@@ -160,6 +200,7 @@ mod tests {
                 configurations: vec![(1..=3).map(RaftId::new).collect()],
                 round_trips: ids.zip(others).map(|(id, (round_trip, _))| (id, ms(*round_trip))).collect(),
                 sync: Some(ms(sync_ms)),
+                present_sync: ms(sync_ms),
             };
             estimate.update(&seen, *now);
             estimate.pace()
@@ -173,6 +214,16 @@ mod tests {
         assert_eq!(pace(800, &[(0, 1_000), (0, 0)]), Pace::of_step(ms(800)), "two disks are slow");
         assert_eq!(pace(0, &[(500, 500)]), Pace::of_step(ms(500)), "only a distant voter is left");
         assert_eq!(pace(0, &[(0, 700)]), Pace::of_step(ms(700)), "only a voter with a slow disk is left");
+    }
+
+    #[test]
+    fn the_present_pace_falls_as_soon_as_a_quorum_is_quick_again() {
+        let mut replica = Replica::new();
+        let slow = replica.second(2_500, 0, &[(0, 2_500), (0, 2_500)]);
+        assert_eq!(replica.0.present_pace(), slow);
+        assert_eq!((replica.second(5, 0, &[(0, 2_500), (0, 2_500)]), replica.0.present_pace()), (slow, slow));
+        replica.0.note_present_report(RaftId::new(2), ms(5), replica.1);
+        assert_eq!((replica.second(5, 0, &[(0, 2_500), (0, 2_500)]), replica.0.present_pace()), (slow, Pace::QUICK));
     }
 
     #[test]

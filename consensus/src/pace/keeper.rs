@@ -10,15 +10,18 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
-use super::estimate::{Observation, PaceEstimate};
-use super::{Pace, Slowness};
+use super::estimate::{Observation, PaceEstimate, Steps};
+use super::{Pace, QUICK_STEP, Slowness};
 use crate::config::RaftTimers;
+use crate::primitives::incarnation::RaftId;
 use crate::runtime;
 use crate::store::SyncClock;
 use crate::transport::{ServiceLink, TransportClient, TransportState};
 
 /// The service between replicas. A request is the time that its sender needs for a step, and the response is empty.
 const PACE_SERVICE: Service = Service { number: 24, version: 1, audience: Audience::Members, queue: 16 };
+/// The same service for the time that the sender needs at present. Both reports are sent together.
+const PRESENT_PACE_SERVICE: Service = Service { number: 28, version: 1, audience: Audience::Members, queue: 16 };
 /// The interval between two updates of the pace, and between two reports of a slow replica.
 const UPDATE_INTERVAL: Duration = Duration::from_secs(1);
 /// The time for which a report may be under way. The first ones are sent before the pace has risen.
@@ -42,7 +45,12 @@ impl PaceKeeper {
         self.estimate.lock().pace()
     }
 
-    /// Returns Raft's timers at the present pace.
+    /// Returns the pace that a quorum needs now, without the slow decay.
+    pub(crate) fn present(&self) -> Pace {
+        self.estimate.lock().present_pace()
+    }
+
+    /// Returns Raft's timers at the pace.
     pub(crate) fn timers(&self) -> RaftTimers {
         self.get().apply(self.floor)
     }
@@ -75,27 +83,41 @@ impl PaceKeeper {
         self.outdated.notify_one();
     }
 
-    /// Computes the pace again. Returns this replica's own step if the others must be told of it.
-    fn update(&self, shared: &TransportState, sync_clock: &SyncClock) -> Option<Duration> {
+    /// Computes the pace again. Returns this replica's own steps if the others must be told of them.
+    fn update(&self, shared: &TransportState, sync_clock: &SyncClock) -> Option<Steps> {
         let seen = Observation {
             own: shared.me.raft_id,
             configurations: shared.voters(),
             round_trips: shared.contacts.round_trips_of_answering(),
             sync: sync_clock.recurring(),
+            present_sync: sync_clock.present(),
         };
         let mut estimate = self.estimate.lock();
         estimate.update(&seen, runtime::now());
-        Some(estimate.own_step()).filter(|step| estimate.is_slow(*step))
+        Some(estimate.own_steps()).filter(|steps| estimate.is_slow(steps.usual))
     }
 }
 
 /// Updates the pace and exchanges the reports, until `stop` is cancelled. A quick replica sends nothing.
 pub(crate) async fn keep_pace(shared: TransportState, client: TransportClient, sync_clock: SyncClock, stop: CancellationToken) {
     let (pace, mut requests) = (&shared.pace, shared.services.open(PACE_SERVICE));
-    let link = &ServiceLink { service: PACE_SERVICE, shared: shared.clone(), client };
+    let mut present_requests = shared.services.open(PRESENT_PACE_SERVICE);
+    let links = &[PACE_SERVICE, PRESENT_PACE_SERVICE].map(|service| ServiceLink {
+        service,
+        shared: shared.clone(),
+        client: client.clone(),
+    });
+    let receive =
+        |service: Service, ServiceRequest { from, bytes, reply }, note: fn(&mut PaceEstimate, RaftId, Duration, Instant)| {
+            if let Some((member, step)) = shared.id(from).zip(service.decode(&bytes)) {
+                note(&mut pace.estimate.lock(), member, step, runtime::now());
+                // An error only means that the other replica has stopped waiting.
+                drop(reply.send(service.encode(&())));
+            }
+        };
     let mut reports = FuturesUnordered::new();
     let mut next_update: Instant = runtime::now() + UPDATE_INTERVAL;
-    let mut reported = Duration::ZERO;
+    let mut reported = Steps::default();
     loop {
         tokio::select! {
             biased;
@@ -103,25 +125,23 @@ pub(crate) async fn keep_pace(shared: TransportState, client: TransportClient, s
             () = runtime::sleep_until(next_update) => {
                 pace.estimate.lock().note_wake_up(runtime::elapsed(next_update), runtime::now());
                 next_update = runtime::now() + UPDATE_INTERVAL;
-                reported = Duration::ZERO;
+                reported = Steps::default();
             }
-            Some(ServiceRequest { from, bytes, reply }) = requests.recv() => {
-                if let Some((member, step)) = shared.id(from).zip(PACE_SERVICE.decode(&bytes)) {
-                    pace.estimate.lock().note_report(member, step, runtime::now());
-                    // An error only means that the other replica has stopped waiting.
-                    drop(reply.send(PACE_SERVICE.encode(&())));
-                }
-            }
+            Some(request) = requests.recv() => receive(PACE_SERVICE, request, PaceEstimate::note_report),
+            Some(request) = present_requests.recv() => receive(PRESENT_PACE_SERVICE, request, PaceEstimate::note_present_report),
             () = pace.outdated.notified() => {}
             Some(()) = reports.next() => continue,
         }
         // A step that has grown by half cannot wait for the next update.
-        if let Some(step) = pace.update(&shared, &sync_clock).filter(|step| *step > reported * 3 / 2) {
-            reported = step;
-            let others = shared.members().into_values().filter(|member| member.name != shared.me.name);
-            reports.extend(others.map(|member| async move {
-                link.ask_on(Some(Lane::Heartbeat), member.name, &PACE_SERVICE.encode(&step), REPORT_TIMEOUT).await;
-            }));
+        let has_grown =
+            |steps: &Steps| steps.usual > reported.usual * 3 / 2 || steps.present > (reported.present * 3 / 2).max(QUICK_STEP);
+        if let Some(steps) = pace.update(&shared, &sync_clock).filter(has_grown) {
+            reported = steps;
+            for member in shared.members().into_values().map(|member| member.name).filter(|name| *name != shared.me.name) {
+                reports.extend(links.iter().zip([steps.usual, steps.present]).map(|(link, step)| async move {
+                    link.ask_on(Some(Lane::Heartbeat), member, &link.service.encode(&step), REPORT_TIMEOUT).await;
+                }));
+            }
         }
     }
 }

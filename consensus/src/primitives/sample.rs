@@ -10,6 +10,9 @@ const RECURRENCE_SAMPLES: usize = 6;
 /// The age from which a measurement no longer shows that a delay recurs.
 const RECURRENCE_LIFETIME: Duration = Duration::from_secs(60);
 
+/// The age from which a measurement no longer shows how slow something is at present.
+const PRESENT_LIFETIME: Duration = Duration::from_secs(3);
+
 /// The latest measurements with their times, oldest first.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Samples(VecDeque<(Duration, Instant)>);
@@ -37,6 +40,12 @@ impl Samples {
         let mut sorted = Vec::from_iter(self.latest(MAX_SAMPLES));
         sorted.sort_unstable();
         sorted.get(sorted.len() / 2).copied()
+    }
+
+    /// Returns the longest measurement that has ended in the last seconds.
+    pub(crate) fn present(&self, now: Instant) -> Duration {
+        let present = self.0.iter().filter(|(_, at)| now.saturating_duration_since(*at) < PRESENT_LIFETIME);
+        present.map(|(sample, _)| *sample).max().unwrap_or_default()
     }
 
     /// Returns the longest duration that two of the latest measurements have reached, or `None` if there are not two recent ones.

@@ -46,6 +46,11 @@ impl SyncClock {
         self.inner.lock().samples.median()
     }
 
+    /// Returns the duration of the longest sync that has ended in the last seconds.
+    pub(crate) fn present(&self) -> Duration {
+        self.inner.lock().samples.present(runtime::now())
+    }
+
     /// Returns the longest duration that two of the latest syncs have reached.
     pub(crate) fn recurring(&self) -> Option<Duration> {
         self.inner.lock().samples.recurring(runtime::now())

@@ -231,7 +231,9 @@ impl RaftClient {
             Lane::Heartbeat | Lane::Snapshot | Lane::Link | Lane::Relay => heartbeat_timeout,
         };
         if bytes > 0 {
-            self.shared.contacts.note_append_timeout(self.target, wait);
+            self.shared
+                .contacts
+                .note_append_timeout(self.target, self.shared.pace.floor.heartbeat_timeout().max(transfer_timeout(bytes)));
         }
         let sent = runtime::now();
         let FrameResponse::Append(appended) = self.call(request, RPCTypes::AppendEntries, wait).await? else {

@@ -15,7 +15,6 @@ use crate::simulation::cluster::SimulatedCluster;
 use crate::simulation::faulty_host::FaultyHost;
 use crate::simulation::network::world;
 use crate::simulation::payload::ATTESTER;
-use crate::simulation::plan::founding_hosts;
 use crate::simulation::process::pause;
 use crate::simulation::trace::SimulationEvent;
 
@@ -75,7 +74,7 @@ impl SimulatedCluster {
     }
 
     pub(super) fn node_with_running_companion(&self, login: &'static str) -> SimulatedNode {
-        let companion = SimulatedCompanion::new(self.signing_replicas.clone(), self.network.clone(), founding_hosts().collect());
+        let companion = SimulatedCompanion::new(self.signing_replicas.clone(), self.network.clone(), self.ids());
         drop(self.world.spawn_in(ProcessId::default(), companion.clone().keep_probing()));
         SimulatedNode { login, companion, recorder: self.recorder.clone() }
     }

@@ -26,6 +26,8 @@ const MAX_SIZE_MS: u64 = 20_000;
 /// A clock that drifts beside another fault gains one second in this many. A leader without a lease must stay silent until the
 /// others have started an election, and measures that time with its own clock, which may thus be at most 50 % too fast.
 pub(super) const DRIFT_BESIDE_ANOTHER_FAULT: u32 = 3;
+/// The longest sync or round trip in a slow spell of all hosts, in milliseconds.
+const MAX_SPELL_MS: u64 = 2_500;
 const MAX_LOST_PERCENT: u64 = 90;
 const MAINNET_SLOT: Duration = Duration::from_secs(72);
 /// The host that creates the cluster, and so leads it at first.
@@ -85,7 +87,7 @@ impl FaultGenerator {
             }
         }
         faults.sort_by_key(|(at, _)| *at);
-        SimulationPlan {
+        let mut plan = SimulationPlan {
             mode: self.mode,
             hosts: founding_hosts().collect(),
             rollups,
@@ -97,7 +99,18 @@ impl FaultGenerator {
             latency: self.ms(1, 12),
             timers: RaftTimers::SHARED_HOSTS,
             timer_scale: 4,
+        };
+        if self.random.random_ratio(1, 4) {
+            let (size, lasts) = (self.ms(200, MAX_SPELL_MS), self.ms(2_000, 8_000));
+            let spell = |host| SimulatedFault::SlowDisk { host, sync: size, down: lasts };
+            let link = |host| SlowLink { host, direction: Some(TrafficDirection::Outgoing), fault: LinkFault::Delay(size / 2) };
+            let is_of_disks = self.coin();
+            let faults = founding_hosts()
+                .map(|host| if is_of_disks { spell(host) } else { SimulatedFault::Slow { link: link(host), down: lasts } });
+            // The entries that the spell has delayed are committed before the fault.
+            put_before_the_fault(&mut plan, faults, lasts + size * 2 + self.ms(3_000, 6_000));
         }
+        plan
     }
 
     fn faulty_host(&mut self, host: HostId, since: Duration, rollups: RollupSchedules) -> FaultyHost {
@@ -247,6 +260,16 @@ impl FaultGenerator {
         let selection = EndpointSelection { host: Some(host), count: self.random.random_range(1..=ENDPOINT_COUNT) };
         SimulatedFault::Endpoints { selection, fault, down: FOREVER }
     }
+}
+
+/// Lets the harmless `events` begin when the lasting faults would have, and puts those off by `delay`.
+fn put_before_the_fault(plan: &mut SimulationPlan, events: impl Iterator<Item = SimulatedFault>, delay: Duration) {
+    let Some(faulty) = &mut plan.faulty_host else { return };
+    let start = faulty.since;
+    let later = plan.faults.iter_mut().map(|(at, _)| at).filter(|at| **at >= start);
+    later.chain([&mut faulty.since, &mut faulty.first_duty, &mut faulty.until]).for_each(|at| *at += delay);
+    plan.faults.extend(events.map(|event| (start, event)));
+    plan.faults.sort_by_key(|(at, _)| *at);
 }
 
 /// Checks whether a fault may pause the host already. A process cannot be paused twice at once.

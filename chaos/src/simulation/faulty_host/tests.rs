@@ -58,6 +58,26 @@ fn a_leader_behind_a_firewall_or_a_small_mtu_gives_way_once_and_such_a_follower_
 }
 
 #[test]
+fn a_slow_spell_of_all_hosts_does_not_keep_a_leader_that_half_fails_afterwards() {
+    let faulty = FaultyHost { until: Duration::from_secs(40), ..FaultyHost::from_second(26) };
+    let spell = |host| {
+        (
+            BUSY.since,
+            SimulatedFault::SlowDisk { host: HostId(host), sync: Duration::from_millis(2_500), down: Duration::from_secs(8) },
+        )
+    };
+    for (direction, drops) in FILTERS {
+        let mut faults = Vec::from([1, 2, 3].map(spell));
+        faults.push((faulty.since - Duration::from_secs(2), SimulatedFault::Transfer { to: HostId(1) }));
+        faults.push((
+            faulty.since,
+            SimulatedFault::Cut { outage: Outage::Filter { host: HostId(1), direction, drops }, down: FOREVER },
+        ));
+        assert_eq!(play_faults(faulty, faults).findings, [], "the signing pauses after a slow spell: {drops:?}");
+    }
+}
+
+#[test]
 fn a_leader_gives_way_if_only_its_heartbeats_and_the_smallest_responses_pass() {
     let run = play(&[1], (TrafficDirection::Incoming, DroppedTraffic::LargerThan(101)));
     assert_eq!(run.findings, []);

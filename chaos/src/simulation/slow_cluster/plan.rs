@@ -29,7 +29,8 @@ impl FaultGenerator {
         // Small sizes may fall between two thresholds, and large ones are the hardest.
         let size =
             if self.random.random_ratio(1, 4) { Duration::from_millis(self.logarithmic(most_ms)) } else { self.ms(1, most_ms) };
-        self.slow_plan(cause, course, size)
+        let plan = self.slow_plan(cause, course, size);
+        if self.random.random_ratio(1, 3) { with_five_voters(plan) } else { plan }
     }
 
     pub(super) fn slow_plan(&mut self, cause: SlownessCause, course: SlownessCourse, size: Duration) -> SimulationPlan {
@@ -78,4 +79,18 @@ impl FaultGenerator {
             timer_scale: 4,
         }
     }
+}
+
+/// Adds two hosts to the plan of a slow cluster. Both are slow too, or after the leader's death one is, so that every quorum still is.
+pub(super) fn with_five_voters(mut plan: SimulationPlan) -> SimulationPlan {
+    let Some(SlowCluster { cause, course, size, .. }) = plan.slow_cluster else { return plan };
+    let (since, further) = (plan.faults[0].0, [HostId(4), HostId(5)]);
+    let (slow, size) = match (course, cause) {
+        (SlownessCourse::LeaderKilled, _) => (&further[1..], size),
+        (_, SlownessCause::Links) => (&further[..], size / 2),
+        (_, SlownessCause::Disks | SlownessCause::Stalls) => (&further[..], size),
+    };
+    plan.faults.splice(..0, slow.iter().map(|host| (since, cause.fault(*host, size))));
+    plan.hosts.extend(further);
+    plan
 }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::SlownessCause::{Disks, Links, Stalls};
 use super::SlownessCourse::{LeaderKilled, Steady};
+use super::plan::with_five_voters;
 use super::{SlowCluster, SlownessCause, SlownessCourse};
 use crate::simulation::drop_in::rollup::{FIRST, START};
 use crate::simulation::drop_in::{ENDPOINT_COUNT, NEW_KEYS};
@@ -23,6 +24,11 @@ fn a_slow_cluster_signs_at_the_stated_limits() {
     for (cause, course) in [(Links, LeaderKilled), (Disks, Steady), (Stalls, Steady)] {
         assert_eq!(run_plan(0, &plan(SimulatedMode::DropIn, cause, course)).findings, [], "{cause:?}, {course:?}");
     }
+}
+
+#[test]
+fn five_voters_of_which_two_are_distant_replace_a_killed_leader_in_time() {
+    assert_eq!(run_plan(0, &with_five_voters(plan(SimulatedMode::DropIn, Links, LeaderKilled))).findings, []);
 }
 
 /// Runs the faults, each at its second, in a drop-in cluster whose round trips take a second from just after its creation. A key is

@@ -125,6 +125,11 @@ fn needless_closing(story: &SimulationTrace, faulty: FaultyHost) -> Option<Simul
 
 fn unnamed_fault(story: &SimulationTrace, faulty: FaultyHost) -> Option<SimulationViolation> {
     story.faults().find(|(_, fault)| matches!(fault, SimulatedFault::Cut { .. }))?;
+    // After a slow spell, the checks of the paths wait for longer than the rest of a run lasts.
+    let is_spell = |fault: &SimulatedFault| matches!(fault, SimulatedFault::SlowDisk { .. } | SimulatedFault::Slow { .. });
+    if story.faults().any(|(at, fault)| at < faulty.since && is_spell(fault)) {
+        return None;
+    }
     let by = Some(faulty.since + faulty.policy_slot + NAMING_DELAY).filter(|by| *by <= faulty.until)?;
     let names_host = |told: &TimedEvent| match &told.event {
         SimulationEvent::SuspectsNetwork { host, replicas } => {

@@ -24,7 +24,7 @@ const OUTDATED_REPORTS: Duration = Duration::from_secs(3);
 pub(crate) struct LeaderProgress {
     /// The index of an entry that has not committed yet, and the time at which it was first seen.
     awaited_entry: Option<(u64, Instant)>,
-    /// The longest timeout of an append since then.
+    /// The longest timeout of an append since then, without the pace.
     append_timeout: Duration,
     unreached_since: Option<Instant>,
     /// The last time at which this leader could not grant.
@@ -48,8 +48,8 @@ impl LeaderProgress {
             *self = Self::default();
             return None;
         }
-        let (now, pace) = (runtime::now(), log.pace());
-        let mut followers = reports.members_without_requests();
+        let (now, pace) = (runtime::now(), log.leadership().present_pace());
+        let mut followers = reports.members_without_requests(pace);
         // A leader that cannot grant refuses its followers' requests for a reason that is known already.
         if !reports.own().can_grant {
             self.could_not_grant_at = Some(now);
@@ -61,7 +61,7 @@ impl LeaderProgress {
         }
         let is_unreached = log.is_quorum(&followers) && !planted(Fault::UnreachedLeaderStays);
         self.unreached_since = is_unreached.then(|| self.unreached_since.unwrap_or(now));
-        let problem = if self.is_stuck(log.leadership().uncommitted_entries(), log.leadership().append_timeout(), now)
+        let problem = if self.is_stuck(log.leadership().uncommitted_entries(), (log.leadership().append_timeout(), pace), now)
             && !planted(Fault::StuckLeaderStays)
         {
             NetworkProblem::EntriesStuck
@@ -77,13 +77,14 @@ impl LeaderProgress {
     }
 
     /// Follows the newest entry until it has committed, so that a backlog counts even while older entries commit.
-    fn is_stuck(&mut self, uncommitted: Range<u64>, append_timeout: Duration, now: Instant) -> bool {
+    fn is_stuck(&mut self, uncommitted: Range<u64>, (append_timeout, pace): (Duration, Pace), now: Instant) -> bool {
         if !self.awaited_entry.is_some_and(|(index, _)| uncommitted.contains(&index)) {
             self.awaited_entry = uncommitted.max().map(|newest| (newest, now));
             self.append_timeout = Duration::ZERO;
         }
         self.append_timeout = self.append_timeout.max(append_timeout);
-        self.awaited_entry.is_some_and(|(_, since)| now.saturating_duration_since(since) >= self.append_timeout + COMMIT_MARGIN)
+        self.awaited_entry
+            .is_some_and(|(_, since)| now.saturating_duration_since(since) >= pace.extend(self.append_timeout) + COMMIT_MARGIN)
     }
 }
 
@@ -114,9 +115,9 @@ mod tests {
         let start = Instant::now();
         let mut progress = LeaderProgress::default();
         let timeout = Duration::from_secs(append_timeout_s);
-        let stuck = polls
-            .iter()
-            .find(|(second, entries)| progress.is_stuck(entries.clone(), timeout, start + Duration::from_secs(*second)));
+        let stuck = polls.iter().find(|(second, entries)| {
+            progress.is_stuck(entries.clone(), (timeout, Pace::QUICK), start + Duration::from_secs(*second))
+        });
         stuck.map(|(second, _)| *second)
     }
 

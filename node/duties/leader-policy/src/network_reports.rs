@@ -85,7 +85,10 @@ impl NetworkReports {
 
     fn own(&self) -> NetworkReport {
         NetworkReport {
-            unresponsive_leader: self.log.leadership().unresponsive_leader(self.log.pace().stretch(RELAY_TIMEOUT)),
+            unresponsive_leader: self
+                .log
+                .leadership()
+                .unresponsive_leader(self.log.leadership().present_pace().stretch(RELAY_TIMEOUT)),
             timely: self.log.leadership().timely_members(),
             ..self.own.lock().clone()
         }

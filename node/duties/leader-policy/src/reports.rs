@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::future::{join, join_all};
-use ollin_consensus::{LogFitness, MemberKind, MemberSign, MemberView, ServiceLink, SigningLog, runtime};
+use ollin_consensus::{LogFitness, MemberKind, MemberSign, MemberView, Pace, ServiceLink, SigningLog, runtime};
 use ollin_link::{Audience, Lane, Service, ServiceRequest};
 use ollin_protocol::units::ReplicaId;
 use parking_lot::Mutex;
@@ -155,15 +155,16 @@ impl HealthReports {
     /// Checks whether other members respond to this replica while none of their own requests arrives. Each member
     /// sends a request at least every two seconds, so this means that they cannot connect to this replica.
     pub fn is_unreached(&self) -> bool {
-        !self.members_without_requests().is_empty()
+        !self.members_without_requests(self.log.pace()).is_empty()
             && !self.known.lock().last_requests.values().any(|at| self.network.is_recent(at))
     }
 
-    /// Returns the members that respond to this replica while none of their own requests arrives.
-    pub(crate) fn members_without_requests(&self) -> BTreeSet<ReplicaId> {
+    /// Returns the members that respond to this replica while none of their own requests arrives, by the timeouts of `pace`.
+    pub(crate) fn members_without_requests(&self, pace: Pace) -> BTreeSet<ReplicaId> {
         let known = self.known.lock();
-        let responding = known.others.iter().filter(|(_, (_, at))| self.network.is_recent(at)).map(|(id, _)| *id);
-        responding.filter(|id| !known.last_requests.get(id).is_some_and(|at| self.network.is_recent(at))).collect()
+        let is_recent = |at: &Instant| runtime::elapsed(*at) < pace.extend(MemberView::SILENCE_TIMEOUT);
+        let responding = known.others.iter().filter(|(_, (_, at))| is_recent(at)).map(|(id, _)| *id);
+        responding.filter(|id| !known.last_requests.get(id).is_some_and(is_recent)).collect()
     }
 
     async fn exchange_with(&self, link: &ServiceLink, to: ReplicaId) {
@@ -257,7 +258,8 @@ mod tests {
     const WITH_SEVEN_PEERS: &[u8] = &[2, 1, 0, 0, 0, 0, 1, 5, 0, 0, 0, 0, 0, 0, 1, 9, 1, 8, 1, 7];
 
     fn report(peers: Option<u16>) -> HealthReport {
-        HealthReport { can_grant: true, l1_head: Some(5), hand_overs_ms: vec![9], peers, ..HealthReport::default() }
+        let rules = REPORT_SERVICE.decode(&[REPORT_SERVICE.version, 1, 8]).unwrap();
+        HealthReport { can_grant: true, l1_head: Some(5), hand_overs_ms: vec![9], rules, peers, ..HealthReport::default() }
     }
 
     #[test]

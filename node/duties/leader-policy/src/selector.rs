@@ -202,7 +202,7 @@ impl LeaderSelector {
         let problem = self.failure.as_ref().map(|failure| failure.problem).or(recent);
         self.reports.network.update_own(|report| {
             report.failure_as_leader = problem;
-            report.has_slow_entry = self.progress.has_slow_entry(self.log.pace());
+            report.has_slow_entry = self.progress.has_slow_entry(self.log.leadership().present_pace());
         });
     }
 
