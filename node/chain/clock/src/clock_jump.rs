@@ -103,13 +103,13 @@ pub(crate) async fn exchange_jumps(horizon: &HorizonUpdater, has_jumped: &Notify
 }
 
 /// Tells the other replicas of this host's clock jumps, forever. A replica without a [`HorizonUpdater`] runs this instead, such as a
-/// witness without L1. It admits no claims, so its own jump only has to expire.
+/// witness without L1. It admits no claims, but forgets a harmless jump too, because that would count toward a closing.
 pub async fn report_clock_jumps(log: SigningLog) -> ! {
-    let (_, requests) = log.link(JUMPS);
+    let (link, requests) = log.link(JUMPS);
+    // Only the length of the rollup's slots is needed.
+    let schedule = || log.rollup_parameters().map(|parameters| parameters.schedule(0));
     let read = || {
-        // Only the length of the rollup's slots is needed.
-        let schedule = log.rollup_parameters()?.schedule(0);
-        let wall = crate::now();
+        let (schedule, wall) = (schedule()?, crate::now());
         let age = log.clock_jump_age(wall, Duration::from_secs(schedule.slot_duration));
         if age > Some(max_limit_age(&log, &schedule)) {
             log.forget_clock_jump();
@@ -118,7 +118,14 @@ pub async fn report_clock_jumps(log: SigningLog) -> ! {
     };
     let poll = async {
         loop {
-            read();
+            if let (Some((_, true)), Some(schedule)) = (read(), schedule()) {
+                let (reports, slot) = (ask_others(&log, &link).await, Duration::from_secs(schedule.slot_duration));
+                // The clock is read again, so that the verdict covers a further jump.
+                let wall = read().map_or(Duration::ZERO, |(wall, _)| wall);
+                if judge((log.replica(), wall), &reports, slot, &|replicas| log.is_quorum(replicas)) == JumpVerdict::Harmless {
+                    log.forget_clock_jump();
+                }
+            }
             runtime::sleep(POLL_INTERVAL).await;
         }
     };
@@ -139,10 +146,7 @@ async fn ask(horizon: &HorizonUpdater, link: &ServiceLink, has_jumped: &Notify) 
     let log = &horizon.log;
     loop {
         has_jumped.notified().await;
-        let may_answer = |member: &MemberView| member.last_answer.is_none_or(|ago| ago < MemberView::SILENCE_TIMEOUT);
-        let others = log.leadership().members().into_iter().filter(|member| member.id != log.replica() && may_answer(member));
-        let reports = join_all(others.map(|member| ask_one(link, member.id))).await;
-        let reports = Vec::from_iter(reports.into_iter().flatten());
+        let reports = ask_others(log, link).await;
         {
             // The lock keeps a reading of the clock from finding another jump between the verdict and its effect.
             let mut check = horizon.jump_check.lock();
@@ -156,6 +160,12 @@ async fn ask(horizon: &HorizonUpdater, link: &ServiceLink, has_jumped: &Notify) 
         }
         runtime::sleep(RETRY_INTERVAL).await;
     }
+}
+
+async fn ask_others(log: &SigningLog, link: &ServiceLink) -> Vec<ClockReport> {
+    let may_answer = |member: &MemberView| member.last_answer.is_none_or(|ago| ago < MemberView::SILENCE_TIMEOUT);
+    let others = log.leadership().members().into_iter().filter(|member| member.id != log.replica() && may_answer(member));
+    join_all(others.map(|member| ask_one(link, member.id))).await.into_iter().flatten().collect()
 }
 
 async fn ask_one(link: &ServiceLink, replica: ReplicaId) -> Option<ClockReport> {
@@ -190,6 +200,12 @@ fn slot_length(horizon: &HorizonUpdater) -> Duration {
 
 #[cfg(test)]
 mod tests {
+    use std::num::NonZeroU64;
+    use std::path::Path;
+
+    use ollin_consensus::certificates::{self, NewReplica};
+    use ollin_consensus::{Binding, ConsensusConfig, RecoveryStatus, RollupParameters};
+
     use super::JumpVerdict::{Harmless, QuorumJumped, Undecided};
     use super::*;
 
@@ -203,6 +219,64 @@ mod tests {
         };
         let reports = Vec::from_iter((2..).zip(others).map(report));
         judge((ReplicaId::new(1), Duration::from_secs(10_000)), &reports, Duration::from_secs(720), &|set| set.len() >= quorum)
+    }
+
+    /// Returns the logs of a new cluster of three, whose slots last an hour.
+    async fn three_replicas(directory: &Path) -> Vec<SigningLog> {
+        let addresses = [1, 2, 3].map(|id| (ReplicaId::new(id), ollin_ports::free_address().unwrap()));
+        certificates::create(directory, &addresses.map(|(id, listen)| NewReplica::full(id, listen.to_string()))).unwrap();
+        let logs = join_all(addresses.map(async |(id, listen)| {
+            let files = directory.join(format!("replica-{id}"));
+            SigningLog::open(ConsensusConfig::new(files.join("store"), files, id, listen)).await.unwrap()
+        }))
+        .await;
+        for log in &logs {
+            log.set_slot_horizon(Slot::new(3));
+            log.recovery_status().wait_for(|status| *status == RecoveryStatus::Whole).await.unwrap();
+        }
+        logs[0].create_cluster(Binding::native(1, Default::default(), [[1; 20].into()]), Slot::new(2)).await.unwrap();
+        let hour = NonZeroU64::new(3_600).unwrap();
+        let parameters = RollupParameters {
+            genesis_time: 0,
+            slot_duration: hour,
+            epoch_duration: hour,
+            circuits: Default::default(),
+            governance_proposer: None,
+            slashing_proposer: None,
+        };
+        // Only the leader accepts these calls, and it may change on a busy machine.
+        let mut tick = tokio::time::interval(RETRY_INTERVAL);
+        while logs.iter().any(|log| log.rollup_parameters().is_none()) {
+            tick.tick().await;
+            for log in &logs {
+                drop(log.upgrade().await);
+                drop(log.record_rollup_parameters(parameters, Instant::now() + RESPONSE_TIMEOUT).await);
+            }
+        }
+        logs
+    }
+
+    #[tokio::test]
+    async fn a_replica_without_l1_forgets_a_jump_to_the_time_of_the_others() {
+        let directory = tempfile::tempdir().unwrap();
+        let steps = async {
+            let (logs, slot) = (three_replicas(directory.path()).await, Duration::from_secs(3_600));
+            let jump_age = |wall| logs[2].clock_jump_age(wall, slot);
+            assert_eq!(jump_age(crate::now() - slot * 2), None);
+            assert!(jump_age(crate::now()).is_some());
+            let forgotten = async {
+                let mut tick = tokio::time::interval(RETRY_INTERVAL);
+                while jump_age(crate::now()).is_some() {
+                    tick.tick().await;
+                }
+            };
+            tokio::select! {
+                _ = join_all(logs.iter().map(|log| report_clock_jumps(log.clone()))) => {}
+                () = forgotten => {}
+            }
+            join_all(logs.iter().map(SigningLog::shutdown)).await;
+        };
+        tokio::time::timeout(Duration::from_secs(120), steps).await.expect("the jump still counts toward a closing");
     }
 
     #[test]
