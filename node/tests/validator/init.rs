@@ -109,10 +109,6 @@ async fn cluster_init_names_the_publishers_and_gives_the_nodes_fee_ceilings_unle
     let report = shell.run_json(&format!("{line} --out with")).await;
     assert_eq!(report["publishers"].as_array().unwrap().len(), 3, "an attester never sends a transaction");
     assert!(shell.read("with/node-2/node.env").contains("\nL1_BLOB_FEE_PER_GAS_MAX=250\nL1_GAS_PRICE_MAX=110\n"));
-    assert!(
-        shell.read("with/node-2/docker-compose.override.yml").contains(" SEQ_PUBLISHER_PRIVATE_KEYS: \"\"\n"),
-        "the keystore replaces it"
-    );
     assert!(!shell.read("with/node-2/node.env").contains("WEB3_SIGNER_URL"), "this file gives no keystore");
     let printed = shell.run(&format!("{line} --out low --set-on 2:OLLIN_MAX_TRANSACTION_FEE_ETH=0.05")).await.assert_exit(0);
     let publisher: alloy_primitives::Address = report["publishers"][0].as_str().unwrap().parse().unwrap();

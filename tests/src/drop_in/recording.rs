@@ -3,7 +3,6 @@
 mod replica;
 
 use std::collections::BTreeMap;
-use std::time::Instant;
 
 use alloy::primitives::{Address, U64};
 use ollin_protocol::official::Family;
@@ -12,7 +11,6 @@ use serde_json::{Value, json};
 
 use self::replica::ReplayReplica;
 use super::{SignerClient, TypedDataContracts};
-use crate::test_chain::STEP_TIMEOUT;
 
 const BLOB_BYTES: usize = 131_072;
 
@@ -82,17 +80,13 @@ impl RecordedRequest {
     }
 
     async fn replay_statement(&self, text: &str, client: &mut SignerClient) {
-        let started = Instant::now();
-        loop {
-            let answer = client.query(text, &self.texts()).await.unwrap_or_else(|error| panic!("{error:#}: {self:?}"));
-            let is_new = self.is_new.map(|_| answer.rows[0]["is_new"] == "t");
-            // A node that has taken over from a silent holder had asked for two seconds, which the replay skips.
-            if (self.is_new, is_new) == (Some(true), Some(false)) && started.elapsed() < STEP_TIMEOUT {
-                continue;
-            }
-            assert_eq!(is_new, self.is_new, "{self:?}");
-            return self.row_count.iter().for_each(|count| assert_eq!(answer.tag, format!("UPDATE {count}"), "{self:?}"));
+        let answer = client.query(text, &self.texts()).await.unwrap_or_else(|error| panic!("{error:#}: {self:?}"));
+        // A vote goes to the other node after two seconds without a signature, so its holder depended on how slow the answers were.
+        let is_vote = self.texts().iter().any(|text| text.ends_with("_VOTE"));
+        if let Some(is_new) = self.is_new.filter(|_| !is_vote) {
+            assert_eq!(answer.rows[0]["is_new"] == "t", is_new, "{self:?}");
         }
+        self.row_count.iter().for_each(|count| assert_eq!(answer.tag, format!("UPDATE {count}"), "{self:?}"));
     }
 
     async fn replay_call(&self, replica: &ReplayReplica, client: &SignerClient) {

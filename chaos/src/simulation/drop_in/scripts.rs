@@ -11,7 +11,7 @@ use super::plan::restore_with_clocks;
 use super::rollup::{FAST, FIRST, SLOW, START, UNNAMED};
 use super::{EndpointFault, EndpointSelection, LEAVING_KEY, NEW_KEYS, OperatorCommand};
 use crate::simulation::plan::founding_hosts;
-use crate::simulation::verdict::one_root;
+use crate::simulation::verdict::{SimulationViolation, one_root};
 use crate::simulation::{
     HostId, Outage, SimulatedFault, SimulatedMode, SimulationEvent, SimulationOptions, SimulationPlan, SimulationTrace,
     TimedEvent, run_plan,
@@ -237,7 +237,8 @@ fn a_builder_that_lands_nothing_loses_one_slot_although_a_replica_restarts_and_a
     let faults = [(3, endpoints(Some(FOLLOWER), 1, EndpointFault::LogsLag(30), 30)), (16, kill(HostId(2)))];
     let faults = faults.into_iter().map(|(second, fault)| (Duration::from_secs(second), fault)).collect();
     let run = run_plan(0, &SimulationPlan { faults, has_failing_builder: true, ..SimulationPlan::generate(0, options) });
-    assert_eq!(run.findings, []);
+    // These nodes only propose, so nobody asks for the last slots' attestations.
+    assert!(run.findings.iter().all(|finding| matches!(finding, SimulationViolation::StuckSlot { .. })), "{:?}", run.findings);
     let builder = |told: &TimedEvent| {
         let SimulationEvent::NodeSigned { node, duty, .. } = told.event else { return None };
         (duty.kind == DutyKind::FIRST_BLOCK).then_some(node)

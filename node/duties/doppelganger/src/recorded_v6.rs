@@ -9,7 +9,7 @@ use alloy_primitives::{Address, B256, address};
 use ollin_l1::staking::StakeState;
 use ollin_l1::{L1, L1ClientConfig, LogCheck, RollupBasics, RollupId, RoundStage, SlashingWatch, TipChange};
 use ollin_protocol::schedule::Schedule;
-use ollin_protocol::units::{L1BlockNumber, Slot};
+use ollin_protocol::units::{Epoch, L1BlockNumber, Slot};
 use ollin_test_servers::json_rpc::serve;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -27,6 +27,13 @@ fn recorded(list: &str, is_wanted: impl Fn(&Value) -> bool) -> Option<&'static V
     RECORDED[list].as_array().unwrap().iter().find(|one| is_wanted(one))
 }
 
+/// Returns a call's input. A time as its only argument stands for its epoch, because any time of that gives the same committee.
+fn question(call: &Value) -> (&str, Option<Epoch>) {
+    let input = call["input"].as_str().unwrap();
+    let slot = u64::from_str_radix(&input[10..], 16).ok().and_then(|time| SCHEDULE.slot_at(time));
+    slot.map_or((input, None), |slot| (&input[..10], Some(SCHEDULE.epoch_of(slot))))
+}
+
 fn answer(request: &Value) -> Value {
     let argument = &request["params"][0];
     match request["method"].as_str().unwrap() {
@@ -36,7 +43,7 @@ fn answer(request: &Value) -> Value {
         }
         "eth_getLogs" => json!({"result": RECORDED["logs"]}),
         "eth_getTransactionByHash" => json!({"result": recorded("transactions", |one| one["hash"] == *argument)}),
-        _ => match recorded("calls", |call| call["to"] == argument["to"] && call["input"] == argument["input"]) {
+        _ => match recorded("calls", |call| call["to"] == argument["to"] && question(call) == question(argument)) {
             Some(call) if call["error"].is_null() => json!({"result": call["result"]}),
             Some(call) => json!({"error": call["error"]}),
             None => json!({"error": {"code": -32_000, "message": format!("not recorded: {request}")}}),

@@ -15,6 +15,7 @@ use crate::standby::{ClaimDelay, DutyHistory, FirstBlockClaim, LandingFacts, Nod
 
 /// The interval at which all nodes are judged for the status and the metrics. A claim is always judged when it arrives.
 const REPORT_INTERVAL: Duration = Duration::from_millis(500);
+/// The time by which a node whose last checkpoint was lost longer ago goes first, among nodes that have all lost one.
 const EARLIER_LOSS_HEAD_START: Duration = Duration::from_secs(1);
 
 impl ClaimService {

@@ -22,8 +22,9 @@ struct Site {
 impl Site {
     fn new(runtime: &str, nodes: &[&str]) -> Self {
         let root = tempfile::tempdir().unwrap();
-        let description =
-            format!("use = 'signing'\nruntime = '{runtime}'\n[settings]\nOLLIN_DATABASE_PORT = 5432\n[hosts.1]\nssh = 'one'\n");
+        let description = format!(
+            "use = 'signing'\nruntime = '{runtime}'\n[settings]\nOLLIN_DATABASE_PORT = 5432\nOLLIN_SIGNER_PORT = 9000\n[hosts.1]\nssh = 'one'\n"
+        );
         let replica = json!({ "id": 1, "address": "one:7000", "fingerprint": "f".repeat(64) });
         let cluster = json!({ "cluster_id": "c".repeat(32), "replicas": [replica] }).to_string();
         for (path, text) in
@@ -120,6 +121,25 @@ fn a_node_that_came_back_keeps_its_variables_and_keys_beside_a_new_companion() {
         let files = site.render("a", NodeLayout::default()).companion_files;
         assert_eq!(node_variables(&files), variables);
         assert!(text_of(&files, OVERRIDE_FILE).contains("./ollin-keys:/keys:ro"));
+    }
+}
+
+#[test]
+fn a_generated_keystore_empties_the_variables_that_it_replaces() {
+    for runtime in ["compose", "systemd"] {
+        let mut site = Site::new(runtime, &["a"]);
+        let key = |byte: &str| format!("0x{}", byte.repeat(32));
+        let keystore = json!({ "schemaVersion": 1, "validators": [{ "attester": key("12"), "publisher": key("34"), "feeRecipient": key("00") }] });
+        site.render("a", NodeLayout::default());
+        site.folder.save().unwrap();
+        disk::replace(&site.folder.root().join("keys/a.json"), Some(&keystore.to_string().into())).unwrap();
+        site.folder = SourceFolder::open(site.folder.root()).unwrap();
+        let mut rendered =
+            RenderedCluster { replicas: [(1, site.folder.host_files(1).unwrap())].into(), ..RenderedCluster::default() };
+        let keys = site.folder.read_keys(&mut Vec::new()).unwrap();
+        let ceilings = FeeCeilings::for_cap(TransactionCap::Default { wei: DEFAULT_CAP_WEI });
+        site.folder.render_nodes(&keys, ceilings, &mut rendered).unwrap();
+        assert_eq!(node_variables(&rendered.nodes["a"].signing_files)["SEQ_PUBLISHER_PRIVATE_KEYS"], "", "{runtime}");
     }
 }
 
