@@ -103,7 +103,7 @@ fn a_node_behind_the_locked_table_gets_its_files_before_it_loses_its_old_keys() 
     let keys = movable(1).old_keys().cloned().unwrap();
     node(&mut model, "b").fallback = Fallback::Signs(OldKeys { is_behind_lock: true, is_excused: true, ..keys });
     let steps = model.plan().unwrap().steps;
-    assert_matches!(&steps[..], [ApplyStep::Deliver { .. }, .., ApplyStep::SetKeysAside { .. }]);
+    assert_matches!(&steps[..], [_, ApplyStep::Deliver { .. }, .., ApplyStep::SetKeysAside { .. }]);
 }
 
 #[test]

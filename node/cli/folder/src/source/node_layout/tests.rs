@@ -131,9 +131,8 @@ fn a_generated_keystore_empties_the_variables_that_it_replaces() {
         let key = |byte: &str| format!("0x{}", byte.repeat(32));
         let keystore = json!({ "schemaVersion": 1, "validators": [{ "attester": key("12"), "publisher": key("34"), "feeRecipient": key("00") }] });
         site.render("a", NodeLayout::default());
-        site.folder.save().unwrap();
         disk::replace(&site.folder.root().join("keys/a.json"), Some(&keystore.to_string().into())).unwrap();
-        site.folder = SourceFolder::open(site.folder.root()).unwrap();
+        site.folder.description.keys = Some("keys".to_owned());
         let mut rendered =
             RenderedCluster { replicas: [(1, site.folder.host_files(1).unwrap())].into(), ..RenderedCluster::default() };
         let keys = site.folder.read_keys(&mut Vec::new()).unwrap();
