@@ -7,6 +7,7 @@ use alloy_primitives::Address;
 use anyhow::{Result, anyhow, ensure};
 use ollin_config::is_local_host;
 use ollin_console::{errln, secret};
+use ollin_guard::limit::MAX_ATTESTERS;
 use ollin_keystore::document::{Account, KeystoreFolder, KeystoreTable, REFERENCED_FOLDER, TableAccount};
 use ollin_keystore::{AttesterEntry, BareAddresses, Keystore, KeystoreWarningCode};
 use ollin_text::{comma_separated, counted, summarise_similar};
@@ -109,6 +110,7 @@ impl SourceFolder {
         let mut warnings = unused_file_warnings(&self.root.join(name), std::slice::from_ref(&keys.keystores));
         warnings.extend(self.load_as_replica(&keys, name, bare_addresses)?);
         warnings.extend(keys.coinbase_warnings());
+        warnings.extend(count_warning(keys.attesters.len()));
         if self.description.usage == ClusterUse::Signing {
             warnings.extend(keys.sender_warnings());
         }
@@ -248,6 +250,14 @@ pub(super) fn unused_file_warnings(directory: &Path, keystores: &[KeystoreFolder
     summarise_similar(&Vec::from_iter(disk::visible_files(directory).iter().filter(is_unused).map(warning)))
 }
 
+fn count_warning(attesters: usize) -> Option<String> {
+    (attesters > MAX_ATTESTERS).then(|| {
+        format!(
+            "the keystores have {attesters} attesters, and a cluster keeps {MAX_ATTESTERS}: give the others to a second cluster"
+        )
+    })
+}
+
 /// Names a file that the keystores in the folder `keys` refer to, and that was not found.
 pub(super) fn missing_file_message(keystores: &KeystoreFolder, keys: &str) -> Option<String> {
     let path = keystores.missing_files().pop_first()?;
@@ -256,4 +266,15 @@ pub(super) fn missing_file_message(keystores: &KeystoreFolder, keys: &str) -> Op
 
 pub(super) fn file_name(path: &Path) -> String {
     path.file_name().unwrap_or_default().to_string_lossy().into_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn more_attesters_than_a_cluster_keeps_cause_a_warning() {
+        assert_eq!(count_warning(4_096), None);
+        assert!(count_warning(4_097).unwrap().contains("4097 attesters, and a cluster keeps 4096"));
+    }
 }
