@@ -4,6 +4,7 @@
 //! The replica keeps no state between these requests, and each request is safe on its own. An interrupted command can therefore
 //! be run again.
 
+use std::io::{IsTerminal, stdin};
 use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -12,7 +13,9 @@ use ollin_client::{AdminClient, StopRule};
 use ollin_consensus::{ClusterFile, MemberKind};
 use ollin_console::{errln, outln};
 use ollin_folder::source::{SourceFolder, Standing};
+use ollin_hosts::session::confirm;
 use ollin_protocol::units::ReplicaId;
+use ollin_schema::view::ClusterStatus;
 use ollin_schema::{MemberChange, MembersChanged, RefusalCode};
 use serde::Serialize;
 
@@ -75,6 +78,12 @@ async fn remove_host(MemberArgs { replica, target }: &MemberArgs) -> Result<(), 
         let message = format!("replica {id} is not removed, because {obstacle}: see `ollin status`");
         return Err(CliError::new(RefusalCode::QuorumLost, message));
     }
+    if takes_last_spare(&status, *replica) && stdin().is_terminal() {
+        errln!(
+            "Without replica {id}, the cluster stops signing if one more host fails. Add another host first, to keep a spare."
+        );
+        confirm("a terminal").await?;
+    }
     let changed = match send_change(&client, target, &MemberChange::Remove { replica: *replica }).await {
         // The leader says that this host has never joined.
         Err(refused) if refused.is(&RefusalCode::UnknownReplica) && is_listed => None,
@@ -92,6 +101,12 @@ async fn remove_host(MemberArgs { replica, target }: &MemberArgs) -> Result<(), 
     }
     print_progress(target, "run `ollin cluster apply`, which takes it off the other hosts' lists");
     Ok(())
+}
+
+/// Checks whether the cluster can lose a voter now, and could not after the removal of `replica`.
+fn takes_last_spare(status: &ClusterStatus, replica: ReplicaId) -> bool {
+    let voters = Vec::from_iter(status.members.iter().filter(|member| member.voter));
+    voters.len() == 3 && voters.iter().any(|member| member.id == replica)
 }
 
 fn print(done: &MembershipOutput, json: bool) {

@@ -4,6 +4,7 @@ use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
 use crate::machines::OperatorSite;
+use crate::machines::folder::REFUSED;
 use crate::wait::until_ok;
 
 const APPLY: &str = "ollin cluster apply --yes";
@@ -30,6 +31,7 @@ pub(super) async fn all_tasks(site: &mut OperatorSite) -> Result<()> {
         site.folder.apply("").await?.ensure_mentions(&["replica 4 is removed"])?;
         fourth.run("systemctl stop ollin; rm /etc/ollin/keys/*").await?;
         ensure!(voters(site).await? == [1, 2, 3], "a host is still a member");
+        site.folder.run_at_terminal("ollin cluster remove 2", "n", REFUSED).await?.ensure_mentions(&["one more host fails"])?;
 
         site.hosts[2].run("systemctl stop ollin").await?;
         site.folder.is_refused("ollin cluster remove 2", "quorum_lost").await?;
