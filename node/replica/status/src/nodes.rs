@@ -64,7 +64,7 @@ fn silent_port_warning(nodes: &[NodeLiveness]) -> Option<StatusWarning> {
         "the public port of {names} has stopped answering, although that node signs: check OLLIN_NODE_URL at its companion. A node \
          of 7 in a container needs AZTEC_HOST=0.0.0.0"
     );
-    (!names.is_empty()).then_some(StatusWarning { code: WarningCode::NodePortSilent, message })
+    nodes.iter().any(|node| node.has_silent_port).then_some(StatusWarning { code: WarningCode::NodePortSilent, message })
 }
 
 fn ceiling_warning(nodes: &[NodeLiveness]) -> Option<StatusWarning> {
@@ -112,6 +112,24 @@ fn name_with_login(KnownNode { node, login, .. }: &KnownNode) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_node_with_a_silent_port_causes_that_warning() {
+        let node = |has_silent_port| NodeLiveness {
+            id: "node-1".to_owned().try_into().unwrap(),
+            login: None,
+            heard_at: 0,
+            period_s: 144,
+            is_alive: true,
+            rollups: [].into(),
+            peers: None,
+            problem: None,
+            has_silent_port,
+            exceeded_ceiling: None,
+        };
+        assert_eq!([silent_port_warning(&[node(false)]), ceiling_warning(&[node(false)])], [None, None]);
+        assert!(silent_port_warning(&[node(true)]).unwrap().message.contains("of node-1 has"));
+    }
 
     #[test]
     fn stake_that_has_stayed_on_an_old_rollup_needs_a_node_there() {
