@@ -121,7 +121,7 @@ impl PublisherScenario<'_> {
         let mut node = self.node("node-1", 2)?;
         self.propose(&mut node, TestDutyKind::GovernanceVote).await?;
         let first = node.call("eth_signTransaction", self.transaction(0, 2000)).await?;
-        self.check_refused("a second large fee", &node, self.transaction(1, 2000), "Only one unmined nonce").await?;
+        self.check_refused("a second large fee", &node, self.transaction(1, 500), "Only one unmined nonce").await?;
         let l1 = self.site.rpc()?;
         l1.call::<Value>("anvil_setBalance", json!([self.publishers[1].address, U256::from(u64::MAX)])).await?;
         l1.call::<Value>("eth_sendRawTransaction", json!([first])).await?;
