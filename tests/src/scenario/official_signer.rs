@@ -53,10 +53,9 @@ pub(super) async fn run_scenario(site: &TestChain) -> Result<ScenarioOutcome> {
         for (name, steps) in hazards {
             let row = rows.iter().find(|row| row[0] == *name).with_context(|| format!("the manual has no row '{name}'"))?;
             // The last three columns are those of 4.1.2, whose signer this test runs.
-            let expected = row.last_chunk().with_context(|| format!("the row '{name}' is too short"))?.each_ref().map(String::as_str);
-            SignerCase { name, steps, expected, told: SignerCaseResult::duty_outcome }
-                .play(&mut ring, &mut outcome)
-                .await?;
+            let expected =
+                row.last_chunk().with_context(|| format!("the row '{name}' is too short"))?.each_ref().map(String::as_str);
+            SignerCase { name, steps, expected, told: SignerCaseResult::duty_outcome }.play(&mut ring, &mut outcome).await?;
         }
     }
     // These rows come last, because they change the canonical rollup.
