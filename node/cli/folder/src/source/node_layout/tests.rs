@@ -131,7 +131,7 @@ fn a_generated_keystore_empties_the_variables_that_it_replaces() {
         let key = |byte: &str| format!("0x{}", byte.repeat(32));
         let keystore = json!({ "schemaVersion": 1, "validators": [{ "attester": key("12"), "publisher": key("34"), "feeRecipient": key("00") }] });
         site.render("a", NodeLayout::default());
-        disk::replace(&site.folder.root().join("keys/a.json"), Some(&keystore.to_string().into())).unwrap();
+        site.folder.files.insert("keys/a.json".to_owned(), keystore.to_string().into());
         site.folder.description.keys = Some("keys".to_owned());
         let mut rendered =
             RenderedCluster { replicas: [(1, site.folder.host_files(1).unwrap())].into(), ..RenderedCluster::default() };
