@@ -11,10 +11,11 @@ use super::*;
 use crate::log::signature::tests::{ATTESTER, signed};
 use crate::state::all_rollups::tests::{FASTER, SECOND_ROLLUP};
 use crate::state::drop_in::tests::{duty, hold, root, word};
+use crate::state::proposal_stop::tests::foreign;
 use crate::state::rollup::tests::PARAMETERS;
 use crate::{
-    DrainRefusal, Grant, HoldRefusal, HoldRequest, LogError, OfflineLog, OperatorConfirmation, RollupRefusal, RulesVersion,
-    recover_from_survivor,
+    DrainRefusal, Grant, HoldRefusal, HoldRequest, LogError, OfflineLog, OperatorConfirmation, RecoveredCluster, RollupRefusal,
+    RulesVersion, recover_from_survivor,
 };
 
 const FIRST_ROLLUP: Address = Address::ZERO;
@@ -101,7 +102,22 @@ async fn a_restore_and_a_recovery_close_the_forgotten_duties_of_a_later_rollup()
     }
 }
 
-async fn recover_third_replica_from_backup(cluster: &mut Cluster) {
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_recovery_names_a_stopped_key_and_its_closing_leaves_the_stop() {
+    let mut cluster = created().await;
+    while !upgrade(&cluster).await.unwrap().already {}
+    cluster.log(3).stop_proposals(foreign(FIRST_ROLLUP, 20), deadline()).await.unwrap();
+    let replicas = cluster.ids();
+    back_up(&mut cluster, &replicas).await;
+    let recovered = recover_third_replica_from_backup(&mut cluster).await;
+    assert!(recovered.signing_elsewhere.contains_key(&ATTESTER));
+    cluster.log(3).set_slot_horizon(Slot::new(1000));
+    until(|| cluster.log(3).view().closed > Some(Slot::new(20))).await;
+    assert_eq!(cluster.log(3).unsettled_stops(), [foreign(FIRST_ROLLUP, 20)]);
+    cluster.kill_all().await;
+}
+
+async fn recover_third_replica_from_backup(cluster: &mut Cluster) -> RecoveredCluster {
     for replica in cluster.ids() {
         cluster.kill(replica).await;
     }
@@ -109,8 +125,9 @@ async fn recover_third_replica_from_backup(cluster: &mut Cluster) {
     cluster.restore(survivor);
     cluster.forget_anchor(survivor);
     let confirmed = OperatorConfirmation { lost: [1, 2].map(ReplicaId::new).into(), audit_ahead: false };
-    recover_from_survivor(&cluster.config(3), &confirmed, None).await.unwrap();
+    let recovered = recover_from_survivor(&cluster.config(3), &confirmed, None).await.unwrap();
     cluster.start(survivor).await.unwrap();
+    recovered
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]

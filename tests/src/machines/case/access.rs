@@ -20,9 +20,16 @@ pub(super) async fn foreign_certificate(site: &OperatorSite) -> Result<()> {
         host.run("chown -R ollin /etc/company; chmod 600 /etc/company/key.pem").await?;
     }
     let settings = [("OLLIN_PORTS_CERTIFICATE", "/etc/company/cert.pem"), ("OLLIN_PORTS_KEY", "/etc/company/key.pem")];
-    super::restart::ensure_undone_at_first_replica(site, &settings, "--timeout 20")
-        .await?
-        .ensure_mentions(&["has lost a replica"])
+    let try_settings = async || super::restart::ensure_undone_at_first_replica(site, &settings, "--timeout 20").await;
+    try_settings().await?.ensure_mentions(&["has lost a replica"])?;
+
+    // If no companion can be asked, the replicas say which logins reach them.
+    let description = site.folder.read("cluster.toml")?;
+    for number in 1..=site.nodes.len() {
+        site.folder.remove(&format!("nodes.node-{number}.ssh"))?;
+    }
+    try_settings().await?.ensure_mentions(&["reaches the other replicas, and no longer this one"])?;
+    site.revert_description(&description).await
 }
 
 /// Points all companions to a machine without a replica. They follow such a change without a restart.
