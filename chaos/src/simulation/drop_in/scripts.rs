@@ -17,7 +17,6 @@ use crate::simulation::{
     TimedEvent, run_plan,
 };
 
-const SEEDS: Range<u64> = 0..3;
 /// A host that does not lead at first, because host 1 creates the cluster.
 const FOLLOWER: HostId = HostId(3);
 const ADD_KEY: SimulatedFault = SimulatedFault::Command(OperatorCommand::AddKey(NEW_KEYS[0]));
@@ -40,7 +39,12 @@ fn play_with_excuses(faults: impl IntoIterator<Item = (u64, SimulatedFault)>) ->
         assert_eq!(run.findings, [], "seed {seed}");
         run.story
     };
-    SEEDS.map(checked).collect()
+    seeds().map(checked).collect()
+}
+
+/// Returns the seeds with which each script runs. The gate plays only the first, and the pooled test `simulation::scripts` all.
+fn seeds() -> Range<u64> {
+    if std::env::var("NEXTEST_PROFILE").is_ok_and(|profile| profile == "gate") { 0..1 } else { 0..3 }
 }
 
 fn endpoints(host: Option<HostId>, count: usize, fault: EndpointFault, seconds: u64) -> SimulatedFault {
