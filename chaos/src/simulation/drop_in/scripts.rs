@@ -17,6 +17,7 @@ use crate::simulation::{
     TimedEvent, run_plan,
 };
 
+const ALL_SEEDS: Range<u64> = 0..3;
 /// A host that does not lead at first, because host 1 creates the cluster.
 const FOLLOWER: HostId = HostId(3);
 const ADD_KEY: SimulatedFault = SimulatedFault::Command(OperatorCommand::AddKey(NEW_KEYS[0]));
@@ -24,13 +25,17 @@ const ADD_KEY: SimulatedFault = SimulatedFault::Command(OperatorCommand::AddKey(
 /// Runs the faults, each at its second, and returns the trace of each seed. No oracle may object, and no lagging time excuses a
 /// second root.
 fn play(faults: impl IntoIterator<Item = (u64, SimulatedFault)>) -> Vec<SimulationTrace> {
-    let stories = play_with_excuses(faults);
+    play_seeds(seeds(), faults)
+}
+
+fn play_seeds(seeds: Range<u64>, faults: impl IntoIterator<Item = (u64, SimulatedFault)>) -> Vec<SimulationTrace> {
+    let stories = play_with_excuses(seeds, faults);
     stories.iter().for_each(|story| assert_eq!(one_root(story), [], "two roots"));
     stories
 }
 
 /// Runs the faults like [`play`], but lets the oracles excuse a second root as they do in a random run.
-fn play_with_excuses(faults: impl IntoIterator<Item = (u64, SimulatedFault)>) -> Vec<SimulationTrace> {
+fn play_with_excuses(seeds: Range<u64>, faults: impl IntoIterator<Item = (u64, SimulatedFault)>) -> Vec<SimulationTrace> {
     let options = SimulationOptions { mode: SimulatedMode::DropIn, ..SimulationOptions::default() };
     let faults = faults.into_iter().map(|(second, fault)| (Duration::from_secs(second), fault)).collect();
     let plan = SimulationPlan { faults, ..SimulationPlan::generate(0, options) };
@@ -39,12 +44,12 @@ fn play_with_excuses(faults: impl IntoIterator<Item = (u64, SimulatedFault)>) ->
         assert_eq!(run.findings, [], "seed {seed}");
         run.story
     };
-    seeds().map(checked).collect()
+    seeds.map(checked).collect()
 }
 
 /// Returns the seeds with which each script runs. The gate plays only the first, and the pooled test `simulation::scripts` all.
 fn seeds() -> Range<u64> {
-    if std::env::var("NEXTEST_PROFILE").is_ok_and(|profile| profile == "gate") { 0..1 } else { 0..3 }
+    if std::env::var("NEXTEST_PROFILE").is_ok_and(|profile| profile == "gate") { 0..1 } else { ALL_SEEDS }
 }
 
 fn endpoints(host: Option<HostId>, count: usize, fault: EndpointFault, seconds: u64) -> SimulatedFault {
@@ -104,7 +109,7 @@ fn hosts_that_are_restored_with_their_old_clocks_outwait_the_forgotten_slots() {
     let restored = (12, endpoints(None, ENDPOINT_COUNT, EndpointFault::FollowsClock, 14));
     for restarts in [Vec::new(), Vec::from_iter(founding_hosts().map(|host| (14, kill(host))))] {
         // The nodes' clocks lag too, so a node may still ask for a forgotten slot when that is over by the true time.
-        for story in play_with_excuses(restore(12, 5).chain([restored.clone()]).chain(restarts)) {
+        for story in play_with_excuses(seeds(), restore(12, 5).chain([restored.clone()]).chain(restarts)) {
             assert!(!signs_during(&story, 13..19), "a leader signs before its wait is over");
             assert!(signs_during(&story, 28..38));
         }
@@ -213,7 +218,9 @@ fn every_rollup_with_named_signatures_signs_after_a_restore_and_a_release() {
         [(3, AddRollup(FAST)), (3, AddRollup(UNNAMED)), (4, AddKey(NEW_KEYS[0])), (7, AddRollup(SLOW)), (13, AddRollup(SLOW))];
     let commands = commands.into_iter().chain([(15, ReleaseKey(LEAVING_KEY)), (18, AddKey(LEAVING_KEY))]);
     let backup = (12, SimulatedFault::AllRolledBack { by: Duration::from_secs(6), down: Duration::from_millis(10) });
-    let stories = play(commands.map(|(second, command)| (second, SimulatedFault::Command(command))).chain([backup]));
+    let faults = commands.map(|(second, command)| (second, SimulatedFault::Command(command))).chain([backup]);
+    // One seed alone does not show the new key signing on every rollup.
+    let stories = play_seeds(ALL_SEEDS, faults);
     for wanted in [FIRST, FAST, SLOW] {
         let is_of_new_key = |event: &SimulationEvent| matches!(event, SimulationEvent::Signed { rollup, duty, .. } if (*rollup, duty.attester) == (wanted, NEW_KEYS[0]));
         let mut events = stories.iter().flat_map(|story| &story.events);
