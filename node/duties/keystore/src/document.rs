@@ -1,13 +1,14 @@
-//! Keystores as data, for the commands that compare, merge and write them. Nothing here can sign.
+//! Keystores as data, which the loader opens, and which the commands compare, merge and write. Nothing here can sign.
 //!
 //! A [`KeystoreDocument`] is one file as it is written. A [`KeystoreFolder`] holds the documents that a node reads together, with
 //! the files that they refer to. Its [`KeystoreTable`] says what they mean, with every default applied and every address known.
 //!
-//! The loader checks each file first. Like the official one it refuses unknown fields, so writing a document loses no field. The
-//! types hold secrets, and therefore do not implement `Debug`.
+//! The loader's parser makes the documents. Like the official one it refuses unknown fields, so writing a document loses no field.
+//! The types hold secrets, and therefore do not implement `Debug`.
 
 mod account;
 mod coinbase_text;
+pub(crate) mod entries;
 mod folder;
 mod merge;
 mod references;
@@ -15,18 +16,17 @@ mod table;
 #[cfg(test)]
 mod tests;
 
-pub use account::{Account, Accounts, MnemonicRange, SignerAccess, SignerField};
+pub use account::{Account, Accounts, MnemonicRange, Secret, SignerAccess, SignerField};
 pub use folder::{KeystoreFolder, attester_addresses};
 pub use references::REFERENCED_FOLDER;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 pub use table::{FileAccounts, KeystoreTable, TableAccount, TableEntry};
 
 /// The content of a keystore file.
-#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct KeystoreDocument {
     pub schema_version: u64,
-    #[serde(default, deserialize_with = "list_or_null")]
     pub validators: Vec<Validator>,
     /// The top-level fields. They apply to the validators of all files in a folder.
     #[serde(flatten)]
@@ -38,7 +38,7 @@ pub struct KeystoreDocument {
 }
 
 /// An entry of `validators`.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Serialize)]
 pub struct Validator {
     pub attester: Accounts,
     #[serde(flatten)]
@@ -46,7 +46,7 @@ pub struct Validator {
 }
 
 /// The fields that both a validator and a whole file may have.
-#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ValidatorFields {
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -62,10 +62,9 @@ pub struct ValidatorFields {
 }
 
 /// The field `prover`, which only official nodes use.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Serialize)]
 #[serde(untagged)]
 pub enum Prover {
-    // This variant comes first, because serde would also read a list of two as the fields of the other.
     Plain(Accounts),
     WithId { id: String, publisher: Accounts },
 }
@@ -118,8 +117,4 @@ impl Prover {
         let (Self::Plain(accounts) | Self::WithId { publisher: accounts, .. }) = self;
         accounts
     }
-}
-
-fn list_or_null<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Vec<Validator>, D::Error> {
-    Option::deserialize(deserializer).map(Option::unwrap_or_default)
 }

@@ -32,8 +32,8 @@ impl Key {
     }
 
     /// Returns the private key as a keystore file has it.
-    pub(crate) fn to_hex(&self) -> String {
-        alloy_primitives::hex::encode_prefixed(self.secret.to_bytes())
+    pub(crate) fn to_hex(&self) -> zeroize::Zeroizing<String> {
+        alloy_primitives::hex::encode_prefixed(self.secret.to_bytes()).into()
     }
 
     pub(crate) fn from_secret(secret: SigningKey) -> Self {

@@ -6,6 +6,7 @@ use alloy_primitives::Address;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
+use super::entries::locate;
 use super::table::AccountReader;
 use super::{Account, Accounts, KeystoreFolder, MnemonicRange};
 use crate::fault::{FieldLocation, KeystoreError};
@@ -33,8 +34,8 @@ impl KeystoreFolder {
             // From the last entry to the first, so that the earlier positions stay valid.
             for (entry, validator) in items(field(&text, "validators")).into_iter().zip(&self.documents[path].validators).rev() {
                 let mut wanted = Vec::new();
-                for account in validator.attester.items().chunks(1) {
-                    let keys = reader.all(&FieldLocation::file(path), account, None)?;
+                for account in locate(&FieldLocation::file(path), Some(&validator.attester), None).chunks(1) {
+                    let keys = reader.all(account)?;
                     wanted.push(Vec::from_iter(keys.iter().map(|key| new.get(&key.address).copied())));
                 }
                 let groups = groups_of(&validator.attester, field(entry, "attester"), &wanted);
@@ -42,7 +43,7 @@ impl KeystoreFolder {
                 let start = position(&text, entry);
                 changed.replace_range(start..start + entry.len(), &entries.join(&format!(",{}", indentation(&text[..start]))));
             }
-            folder.set_text(path, changed)?;
+            folder.add_files(&[(path.clone(), changed.as_bytes())].into())?;
         }
         Ok(folder)
     }
@@ -84,15 +85,13 @@ fn groups_of(attesters: &Accounts, text: &str, wanted: &[Vec<Option<Address>>]) 
 fn divided_by_index(range: &MnemonicRange, wanted: &[Option<Address>]) -> Vec<AttesterGroup> {
     let phrase = serde_json::json!(range.mnemonic);
     let mut groups = Vec::new();
-    for (account, coinbases) in (range.account_index.unwrap_or(0)..).zip(wanted.chunks(range.address_count.unwrap_or(1))) {
-        let mut index = range.address_index.unwrap_or(0);
-        for equal in coinbases.chunk_by(PartialEq::eq) {
-            let count = equal.len();
+    for (account, coinbases) in range.accounts().zip(wanted.chunks(range.addresses().len())) {
+        for equal in Vec::from_iter(range.addresses().zip(coinbases)).chunk_by(|left, right| left.1 == right.1) {
+            let ((index, coinbase), count) = (equal[0], equal.len());
             let accounts = format!(
                 r#"{{"mnemonic": {phrase}, "accountIndex": {account}, "addressIndex": {index}, "addressCount": {count}}}"#
             );
-            groups.push(AttesterGroup { accounts, coinbase: equal[0] });
-            index += count;
+            groups.push(AttesterGroup { accounts, coinbase: *coinbase });
         }
     }
     groups

@@ -6,8 +6,9 @@ use std::path::{Path, PathBuf};
 use alloy_primitives::Address;
 use ollin_text::limit;
 
+use super::entries::{default_coinbase, default_recipient, default_signer};
 use super::references::{FileSearch, ReferencedFiles};
-use super::{Account, KeystoreDocument, ValidatorFields};
+use super::{Account, KeystoreDocument, Secret, ValidatorFields};
 use crate::fault::{FieldLocation, KeystoreError};
 use crate::file::inspect;
 
@@ -15,8 +16,8 @@ use crate::file::inspect;
 pub struct KeystoreFolder {
     /// The documents, by the paths of their files.
     pub documents: BTreeMap<PathBuf, KeystoreDocument>,
-    /// The texts from which the documents were read.
-    pub(super) texts: BTreeMap<PathBuf, String>,
+    /// The documents as they were read, each with its text.
+    pub(super) texts: BTreeMap<PathBuf, (KeystoreDocument, Secret)>,
     pub(super) referenced: ReferencedFiles,
 }
 
@@ -55,38 +56,34 @@ impl KeystoreFolder {
 
     fn parse_files(files: &BTreeMap<PathBuf, &[u8]>, search: &FileSearch<'_>) -> Result<Self, KeystoreError> {
         let mut folder = Self::default();
-        for path in inspect::check_keystores(files)? {
-            folder.set_text(&path, String::from_utf8_lossy(&ollin_text::to_utf8(files[&path])).into_owned())?;
-        }
+        folder.add_files(files)?;
         folder.referenced = search.find_all(folder.documents.values())?;
         Ok(folder)
     }
 
-    pub(super) fn set_text(&mut self, path: &Path, text: String) -> Result<(), KeystoreError> {
-        // The parser's message may quote a secret.
-        let document = parse_document(&text).map_err(|error| {
-            FieldLocation::file(path).fault(format!("has a value of the wrong type near line {}", error.line()), "a keystore", "")
-        })?;
-        self.documents.insert(path.to_owned(), document);
-        self.texts.insert(path.to_owned(), text);
+    pub(super) fn add_files(&mut self, files: &BTreeMap<PathBuf, &[u8]>) -> Result<(), KeystoreError> {
+        for (path, document) in inspect::parse_keystores(files)? {
+            let text = Secret::new(&String::from_utf8_lossy(&ollin_text::to_utf8(files[&path])));
+            self.documents.insert(path.clone(), document.clone());
+            self.texts.insert(path, (document, text));
+        }
         Ok(())
     }
 
     /// Returns the contents of each keystore file. A file whose document is unchanged keeps every byte.
     pub fn files(&self) -> impl Iterator<Item = (&PathBuf, Vec<u8>)> {
         self.documents.iter().map(|(path, document)| {
-            let unchanged = self.texts.get(path).filter(|text| parse_document(text).is_ok_and(|read| read == *document));
-            (path, unchanged.map_or_else(|| document.to_bytes(), |text| text.clone().into_bytes()))
+            let unchanged = self.texts.get(path).filter(|(read, _)| read == document);
+            (path, unchanged.map_or_else(|| document.to_bytes(), |(_, text)| text.as_bytes().to_vec()))
         })
     }
 
-    /// Returns the default coinbase, fee recipient and remote signer. As in the official node, the last file's value applies.
+    /// Returns the default coinbase, fee recipient and remote signer.
     pub fn defaults(&self) -> ValidatorFields {
-        let files = || self.documents.values().rev().map(|document| &document.defaults);
         ValidatorFields {
-            coinbase: files().find_map(|fields| fields.coinbase.clone()),
-            fee_recipient: files().find_map(|fields| fields.fee_recipient.clone()),
-            remote_signer: files().find_map(|fields| fields.remote_signer.clone()),
+            coinbase: default_coinbase(&self.documents).map(|(_, text)| text.clone()),
+            fee_recipient: default_recipient(&self.documents).cloned(),
+            remote_signer: default_signer(&self.documents).map(|(_, signer)| signer.clone()),
             ..ValidatorFields::default()
         }
     }
@@ -94,8 +91,8 @@ impl KeystoreFolder {
     /// Returns the private keys and the mnemonics.
     pub fn secrets(&self) -> BTreeSet<String> {
         let secret_of = |account: &Account| match account.eth() {
-            Account::PrivateKey(key) => Some(key.clone()),
-            Account::Mnemonic(range) => Some(range.mnemonic.clone()),
+            Account::PrivateKey(key) => Some(key.to_string()),
+            Account::Mnemonic(range) => Some(range.mnemonic.to_string()),
             Account::Address(_) | Account::WithBls { .. } | Account::Encrypted { .. } | Account::Remote { .. } => None,
         };
         let mut secrets = BTreeSet::new();
@@ -132,8 +129,4 @@ impl KeystoreFolder {
 /// [`KeystoreError`] if a file is invalid, or if the keystore lists no attester.
 pub fn attester_addresses(path: &Path) -> Result<BTreeSet<Address>, KeystoreError> {
     Ok(KeystoreFolder::read(path)?.coinbases()?.into_iter().map(|(attester, _)| attester).collect())
-}
-
-fn parse_document(text: &str) -> serde_json::Result<KeystoreDocument> {
-    serde_json::from_str(text.trim_start_matches('\u{feff}'))
 }

@@ -4,12 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use alloy_primitives::{Address, B256};
+use alloy_primitives::{Address, B256, keccak256};
 use ollin_console::secret;
+use zeroize::Zeroizing;
 
-use super::{Account, Accounts, KeystoreFolder, Prover, REFERENCED_FOLDER, SignerField};
+use super::entries::{LocatedAccount, entries, top_level_accounts};
+use super::{Account, KeystoreFolder, REFERENCED_FOLDER, Secret};
 use crate::fault::{FieldLocation, KeystoreError};
-use crate::file::{LoadDiagnostics, inspect};
+use crate::file::{LoadDiagnostics, inspect, written_keys};
 
 #[derive(Clone, Default)]
 pub struct KeystoreTable {
@@ -56,8 +58,8 @@ pub struct TableAccount {
 /// The state of one pass over a folder's accounts.
 pub(super) struct AccountReader<'a> {
     folder: &'a KeystoreFolder,
-    /// The results so far, by the account's JSON. Every entry may name the same mnemonic, which is slow to derive.
-    known: BTreeMap<String, Vec<TableAccount>>,
+    /// The results so far, by the hash of the account's JSON. Every entry may name the same mnemonic, which is slow to derive.
+    known: BTreeMap<B256, Vec<TableAccount>>,
     reading: LoadDiagnostics,
 }
 
@@ -69,41 +71,29 @@ impl KeystoreFolder {
     pub fn table(&self) -> Result<KeystoreTable, KeystoreError> {
         let mut reader = AccountReader::new(self);
         let mut table = KeystoreTable::default();
-        let defaults = self.defaults();
-        for (path, document) in &self.documents {
-            let mut read =
-                |name, field| reader.senders(&FieldLocation::file(path).key(name), field, defaults.remote_signer.as_ref());
+        for (path, accounts) in top_level_accounts(&self.documents) {
             let accounts = FileAccounts {
-                default_publishers: read("publisher", document.defaults.publisher.as_ref())?,
-                funders: read("fundingAccount", document.defaults.funding_account.as_ref())?,
-                slashers: read("slasher", document.slasher.as_ref())?,
-                provers: read("prover", document.prover.as_ref().map(Prover::accounts))?,
+                default_publishers: reader.senders(accounts.publishers)?,
+                funders: reader.senders(accounts.funders)?,
+                slashers: reader.senders(accounts.slashers)?,
+                provers: reader.senders(accounts.provers)?,
             };
-            table.files.insert(path.clone(), accounts);
+            table.files.insert(path.to_owned(), accounts);
         }
         let default_publishers: Arc<[_]> =
             new_among(&[], table.files.values().flat_map(|file| &file.default_publishers)).cloned().collect();
-        for (path, document) in &self.documents {
-            for (index, validator) in document.validators.iter().enumerate() {
-                let place = FieldLocation::file(path).key("validators").index(index);
-                let own = &validator.fields;
-                let signer = own.remote_signer.as_ref().or(defaults.remote_signer.as_ref());
-                let publishers = reader.senders(&place.key("publisher"), own.publisher.as_ref(), signer)?;
-                table.entries.push(TableEntry {
-                    file: path.clone(),
-                    index,
-                    attesters: reader.all(&place.key("attester"), validator.attester.items(), signer)?,
-                    coinbase: own.coinbase.as_ref().or(defaults.coinbase.as_ref()).and_then(|text| text.parse().ok()),
-                    fee_recipient: own
-                        .fee_recipient
-                        .as_ref()
-                        .or(defaults.fee_recipient.as_ref())
-                        .and_then(|text| text.parse().ok()),
-                    publishers: if own.publisher.is_some() { publishers.into() } else { Arc::clone(&default_publishers) },
-                    has_default_publishers: own.publisher.is_none(),
-                    funders: reader.senders(&place.key("fundingAccount"), own.funding_account.as_ref(), signer)?,
-                });
-            }
+        for entry in entries(&self.documents) {
+            let publishers = entry.publishers.map(|own| reader.senders(own)).transpose()?;
+            table.entries.push(TableEntry {
+                file: entry.place.path().to_owned(),
+                index: entry.index,
+                attesters: reader.all(&entry.attesters)?,
+                coinbase: entry.coinbase.map(|(_, coinbase)| coinbase),
+                fee_recipient: entry.fee_recipient.and_then(|text| text.parse().ok()),
+                has_default_publishers: publishers.is_none(),
+                publishers: publishers.map_or_else(|| Arc::clone(&default_publishers), Arc::from),
+                funders: reader.senders(entry.funders)?,
+            });
         }
         Ok(table)
     }
@@ -170,7 +160,7 @@ impl TableAccount {
     }
 
     fn of_key(key: &crate::key::Key) -> Self {
-        Self { address: key.address(), account: Account::PrivateKey(key.to_hex()), first_of_range: key.address() }
+        Self { address: key.address(), account: Account::PrivateKey(Secret::new(&key.to_hex())), first_of_range: key.address() }
     }
 }
 
@@ -179,34 +169,26 @@ impl<'a> AccountReader<'a> {
         Self { folder, known: BTreeMap::new(), reading: LoadDiagnostics::default() }
     }
 
-    /// Returns every key of `accounts`, in their order. `signer` is the default remote signer.
-    pub(super) fn all(
-        &mut self,
-        place: &FieldLocation,
-        accounts: &[Account],
-        signer: Option<&SignerField>,
-    ) -> Result<Vec<TableAccount>, KeystoreError> {
+    /// Returns every key of `accounts`, in their order.
+    pub(super) fn all(&mut self, accounts: &[LocatedAccount]) -> Result<Vec<TableAccount>, KeystoreError> {
         let mut keys = Vec::new();
-        for account in accounts.iter().flat_map(|account| self.folder.referenced.split_directory(&account.with_signer(signer))) {
-            let json = serde_json::json!(account).to_string();
-            if !self.known.contains_key(&json) {
-                let opened = self.open(place, &account)?;
-                self.known.insert(json.clone(), opened);
+        for LocatedAccount { place, account, .. } in accounts {
+            for account in self.folder.referenced.split_directory(account) {
+                let hash = keccak256(Zeroizing::new(serde_json::to_vec(&account).unwrap_or_default()));
+                if !self.known.contains_key(&hash) {
+                    let opened = self.open(place, &account)?;
+                    self.known.insert(hash, opened);
+                }
+                keys.extend_from_slice(&self.known[&hash]);
             }
-            keys.extend_from_slice(&self.known[&json]);
         }
         Ok(keys)
     }
 
-    /// Returns the keys of an optional field, except for those whose files only a node has.
-    fn senders(
-        &mut self,
-        place: &FieldLocation,
-        field: Option<&Accounts>,
-        signer: Option<&SignerField>,
-    ) -> Result<Vec<TableAccount>, KeystoreError> {
-        let present = field.into_iter().flat_map(Accounts::items).filter(|account| !self.folder.referenced.lacks(account));
-        self.all(place, &Vec::from_iter(present.cloned()), signer)
+    /// Returns the keys of accounts that send transactions, except for those whose files only a node has.
+    fn senders(&mut self, mut accounts: Vec<LocatedAccount>) -> Result<Vec<TableAccount>, KeystoreError> {
+        accounts.retain(|located| !self.folder.referenced.lacks(&located.account));
+        self.all(&accounts)
     }
 
     fn open(&mut self, place: &FieldLocation, account: &Account) -> Result<Vec<TableAccount>, KeystoreError> {
@@ -214,14 +196,15 @@ impl<'a> AccountReader<'a> {
             Account::Address(address) | Account::Remote { address, .. } => *address,
             Account::Encrypted { path, password } => self.address_in_file(&place.key("path"), path, password.as_deref())?,
             Account::PrivateKey(_) | Account::Mnemonic(_) => {
-                let keys = inspect::derive_keys(place, &serde_json::json!(account).to_string(), &mut self.reading)?;
+                let keys = written_keys(place, account, &mut self.reading);
+                self.reading.require_no_fault()?;
                 return Ok(keys
                     .iter()
                     .map(|key| TableAccount { first_of_range: keys[0].address(), ..TableAccount::of_key(key) })
                     .collect());
             }
             Account::WithBls { eth, .. } => {
-                let keys = self.open(&place.key("eth"), eth)?.into_iter();
+                let keys = self.open(place, eth)?.into_iter();
                 return Ok(keys.map(|key| TableAccount { account: account.with_eth(key.account), ..key }).collect());
             }
         };

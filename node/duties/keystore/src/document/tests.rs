@@ -138,3 +138,40 @@ fn a_merge_keeps_a_publisher_whose_key_file_is_missing() {
         assert_eq!((merged.missing_files().len(), merged.table().unwrap().publishers().count()), (1, 1), "{name}");
     }
 }
+
+#[test]
+fn the_loader_and_the_table_give_each_attester_the_same_coinbase_recipient_publishers_and_signer() {
+    // Each bit of a case puts one field into the entry, or into the top level of another file.
+    for case in 0..=u8::MAX {
+        let fields = |bits: u8, byte: u8| {
+            let all = [
+                ("coinbase", json!(Address::repeat_byte(byte))),
+                ("feeRecipient", json!(B256::with_last_byte(byte))),
+                ("publisher", json!([key(byte), key(byte + 1)])),
+                ("remoteSigner", json!(format!("http://{byte}.test"))),
+            ];
+            Value::from_iter(all.into_iter().zip(0..).filter(|(_, bit)| bits >> bit & 1 == 1).map(|(field, _)| field))
+        };
+        let (mut entry, mut other) = (fields(case, 10), fields(case >> 4, 20));
+        entry["attester"] = if case & 0x88 == 0 { json!(key(1)) } else { json!([key(1), { "eth": FIRST }]) };
+        other["schemaVersion"] = json!(2);
+        other["validators"] = json!([]);
+        let root = tempfile::tempdir().unwrap();
+        for (name, file) in [("a.json", json!({ "schemaVersion": 2, "validators": [entry] })), ("b.json", other)] {
+            std::fs::write(root.path().join(name), file.to_string()).unwrap();
+        }
+        let table = KeystoreFolder::read(root.path()).unwrap().table().unwrap();
+        let loaded = crate::file::open(root.path(), crate::KeystorePurpose::Signing, &mut Default::default());
+        assert_eq!(loaded.is_ok(), table.entries[0].fee_recipient.is_some(), "case {case}");
+        let Ok(loaded) = loaded else { continue };
+        let of_table = table.attesters().map(|(key, entry)| {
+            let publishers = Vec::from_iter(entry.publishers.iter().map(|key| key.address));
+            (key.address, (entry.coinbase_of(key), entry.fee_recipient, publishers, key.account.signer().is_some()))
+        });
+        let of_loader = loaded.attesters().map(|entry| {
+            let recipient = Some(B256::from(entry.fee_recipient.to_be_bytes()));
+            (entry.address, (entry.coinbase, recipient, entry.publishers.to_vec(), loaded.is_remote(&entry.address)))
+        });
+        assert_eq!(BTreeMap::from_iter(of_table), BTreeMap::from_iter(of_loader), "case {case}");
+    }
+}

@@ -4,12 +4,12 @@
 use std::fmt;
 use std::path::PathBuf;
 
-use alloy_primitives::hex;
 use zeroize::Zeroizing;
 
 use super::diagnostics::LoadDiagnostics;
-use super::value;
 use super::warning::KeystoreWarningCode;
+use super::{account, value};
+use crate::document::{Account, Secret};
 use crate::fault::FieldLocation;
 use crate::json::Json;
 
@@ -26,25 +26,27 @@ pub enum BlsSource {
     },
 }
 
+/// Parses an attester's field `bls`.
+pub(super) fn read(place: &FieldLocation, json: &Json, reading: &mut LoadDiagnostics) -> Option<Account> {
+    reading.note(KeystoreWarningCode::Unused, format!("{place} is only for registering: a sequencer signs with its ETH key"));
+    if json.member("path").is_some() {
+        return account::read_file(place, json, reading);
+    }
+    let text = reading.ok_or_record(value::text(place, json, "a BLS private key or {path, password}"))?;
+    let fault = || place.fault(value::describe_secret(text), "a BLS private key: 0x and 64 hex digits", "copy the key again");
+    reading.ok_or_record(value::key_bytes(text).map(|_| Account::PrivateKey(Secret::new(text))).ok_or_else(fault))
+}
+
 impl BlsSource {
-    pub(super) fn read(place: &FieldLocation, json: &Json, reading: &mut LoadDiagnostics) -> Option<Self> {
-        reading.note(KeystoreWarningCode::Unused, format!("{place} is only for registering: a sequencer signs with its ETH key"));
-        if let Some(path) = json.member("path") {
-            super::document::reject_unknown_fields(place, json, &["path", "password"], reading);
-            let password = json.member("password").and_then(Json::text).map(|text| Zeroizing::new(text.to_owned()));
-            return Some(Self::File { path: path.text()?.into(), password });
+    pub(super) fn of(attester: &Account) -> Option<Self> {
+        let Account::WithBls { bls: Some(bls), .. } = attester else { return None };
+        match &**bls {
+            Account::PrivateKey(text) => value::key_bytes(text).map(Self::Key),
+            Account::Encrypted { path, password } => {
+                Some(Self::File { path: path.into(), password: password.as_deref().map(|text| text.to_owned().into()) })
+            }
+            Account::Address(_) | Account::WithBls { .. } | Account::Remote { .. } | Account::Mnemonic(_) => None,
         }
-        let text = reading.ok_or_record(value::text(place, json, "a BLS private key or {path, password}"))?;
-        let mut key = Zeroizing::new([0; 32]);
-        if !text.starts_with("0x") || hex::decode_to_slice(text, key.as_mut_slice()).is_err() {
-            reading.fault(place.fault(
-                value::describe_secret(text),
-                "a BLS private key: 0x and 64 hex digits",
-                "copy the key again",
-            ));
-            return None;
-        }
-        Some(Self::Key(key))
     }
 }
 

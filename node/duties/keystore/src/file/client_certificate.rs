@@ -17,8 +17,8 @@ use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use zeroize::Zeroizing;
 
 use super::diagnostics::LoadDiagnostics;
-use super::remote_signer::SignerSettings;
 use super::value;
+use crate::document::SignerAccess;
 use crate::fault::{FieldLocation, KeystoreFault};
 use crate::remote::{self, CertifiedClient, RemoteSigner};
 use crate::signer_trust::trusting;
@@ -48,11 +48,11 @@ enum CertificateError {
 #[derive(Default)]
 pub(super) struct OpenedCertificates(BTreeMap<(PathBuf, B256), Option<CertifiedClient>>);
 
-impl SignerSettings {
+impl SignerAccess {
     /// Returns the remote signer of `address`, with its certificate opened. Returns `None` if a fault has been recorded instead.
-    pub(super) fn open(&self, address: Address, reading: &mut LoadDiagnostics) -> Option<RemoteSigner> {
-        let (place, url) = (self.place.key("certPath"), self.url.clone());
-        let fault = match (&self.certificate_path, &self.certificate_password) {
+    pub(super) fn open(&self, place: &FieldLocation, address: Address, reading: &mut LoadDiagnostics) -> Option<RemoteSigner> {
+        let (place, url) = (place.key("certPath"), reqwest::Url::parse(&self.remote_signer_url).ok()?);
+        let fault = match (self.cert_path.as_deref().map(Path::new), self.cert_pass.as_deref()) {
             (None, None) => return Some(RemoteSigner { address, url, certified: None }),
             (None, Some(_)) => place.fault("is missing", EXPECTED, "name the file that `certPass` opens"),
             (Some(_), _) if url.scheme() != "https" => {
@@ -60,8 +60,8 @@ impl SignerSettings {
                 place.fault("is set", "no certificate for a URL with http://", remedy)
             }
             (Some(path), password) => {
-                let password = password.as_deref().map_or("", String::as_str);
-                let key = (path.clone(), keccak256(password));
+                let password = password.unwrap_or_default();
+                let key = (path.to_owned(), keccak256(password));
                 let certified = reading.certificates.0.remove(&key).unwrap_or_else(|| open(&place, path, password, reading));
                 reading.certificates.0.insert(key, certified.clone());
                 return Some(RemoteSigner { address, url, certified: Some(certified?) });

@@ -53,7 +53,7 @@ impl LoadDiagnostics {
         Self { mode, cache, ..Self::default() }
     }
 
-    pub(super) fn require_no_fault(&mut self) -> Result<(), KeystoreError> {
+    pub(crate) fn require_no_fault(&mut self) -> Result<(), KeystoreError> {
         let faults = std::mem::take(&mut self.faults);
         if faults.is_empty() { Ok(()) } else { Err(KeystoreError::Invalid { faults }) }
     }

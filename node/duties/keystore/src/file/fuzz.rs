@@ -4,7 +4,7 @@
 use ollin_fuzz::Fuzz;
 use serde_json::json;
 
-use super::{FieldLocation, Json, LoadDiagnostics, document, v3};
+use super::{FieldLocation, Json, LoadDiagnostics, parse, v3};
 
 /// A private key from the publicly known development mnemonic.
 const KEY: &str = "0xac0974bec39a17e36ba4a6b4d238ff944bacb478cbed5efcae784d7bf4f2ff80";
@@ -31,8 +31,7 @@ fn a_fuzzed_keystore_parses_or_gives_errors_that_reveal_no_secret() {
         let Ok(json) = Json::parse(&text) else { return };
         let mut reading = LoadDiagnostics::default();
         let place = FieldLocation::file("keystore.json".as_ref());
-        let signer = document::signer(&place, &json, &mut reading);
-        let read = document::read(&place, &json, signer.as_ref(), &mut reading);
+        let read = parse::read(&place, &json, &mut reading);
         assert!(read.is_some() || !reading.faults.is_empty(), "refused without a fault");
         for fault in &reading.faults {
             let shown = fault.to_string();

@@ -5,22 +5,22 @@
 //! file's value.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::rc::Rc;
 use std::sync::Arc;
 
-use alloy_primitives::Address;
+use alloy_primitives::{Address, B256};
 use ollin_protocol::field::Fr;
+use reqwest::Url;
 
-use super::account::{LocatedAccount, LocatedSigner};
 use super::bls::BlsSource;
 use super::diagnostics::LoadDiagnostics;
-use super::document::{self, FeeRecipientField, MOVE_TO_BACKUP, ParsedFile, ValidatorEntry};
+use super::open::LocatedSigner;
+use super::parse::MOVE_TO_BACKUP;
 use super::purpose::KeystorePurpose;
-use super::remote_signer::SignerSettings;
 use super::warning::KeystoreWarningCode;
 use crate::attester::AttesterEntry;
+use crate::document::entries::{Documents, FullEntry, LocatedAccount, entries, top_level, top_level_accounts};
+use crate::document::{SignerAccess, SignerField};
 use crate::fault::FieldLocation;
-use crate::json::Json;
 use crate::key_set::KeySet;
 use crate::signer::Signer;
 
@@ -41,59 +41,28 @@ struct PublisherList {
     set: Arc<BTreeSet<Address>>,
 }
 
-/// The top-level defaults for validators, merged from all keystore files with schema version 2.
-struct MergedDefaults {
-    publishers: Vec<Signer>,
-    coinbase: Option<Address>,
-    /// The location of the default coinbase, for messages.
-    coinbase_place: Option<FieldLocation>,
-    fee_recipient: Option<Fr>,
-}
-
-/// Returns the default remote signer for accounts that specify none. A top-level `remoteSigner` in one file applies to all files,
-/// so differing values are a fault.
-pub(super) fn default_signer(files: &[(FieldLocation, Json)], reading: &mut LoadDiagnostics) -> Option<Rc<SignerSettings>> {
-    let mut known: Option<Rc<SignerSettings>> = None;
-    for (place, json) in files {
-        let Some(signer) = document::signer(place, json, reading) else { continue };
-        if known.as_ref().is_some_and(|known| !known.is_same(&signer)) {
-            // The fault omits the URL, because a URL may contain credentials.
-            let fault = "differs from the value in another file";
-            reading.fault(place.key("remoteSigner").fault(
-                fault,
-                "one value in all files",
-                "set it per validator, or in one file only",
-            ));
-        }
-        known = Some(signer);
-    }
-    known
-}
-
-/// Merges the parsed files and resolves every account to a key or a remote signer.
-pub(super) fn resolve(mut documents: Vec<ParsedFile>, purpose: KeystorePurpose, reading: &mut LoadDiagnostics) -> ResolvedKeys {
-    check_versions(&documents, reading);
+/// Merges the files and resolves every account to a key or a remote signer.
+pub(super) fn resolve(documents: &Documents, purpose: KeystorePurpose, reading: &mut LoadDiagnostics) -> ResolvedKeys {
+    check_agreement(documents, reading);
     report_empty_publisher_lists(purpose, reading);
-    let mut provers = documents.iter().filter(|document| document.has_prover);
-    if let (Some(first), Some(second)) = (provers.next(), provers.next()) {
-        let found = format!("is set, and in {} too", first.place.path().display());
-        reading.fault(second.place.key("prover").fault(found, "at most one prover in all files", MOVE_TO_BACKUP));
+    let (mut default_publishers, mut funders) = (Vec::new(), Vec::new());
+    for (_, accounts) in top_level_accounts(documents) {
+        default_publishers.extend(resolve_publishers(accounts.publishers, purpose, reading));
+        funders.extend(accounts.funders);
     }
-    let first = documents.first().map(|document| document.place.clone());
     let mut resolved = ResolvedKeys::default();
-    let funders = documents.iter_mut().flat_map(|document| std::mem::take(&mut document.funders)).collect();
-    let (shared, validators) = merge_defaults(documents, purpose, reading);
-    let is_empty = validators.is_empty();
-    for validator in validators {
-        resolved.add(validator, &shared, purpose, reading);
+    let entries = entries(documents);
+    let is_empty = entries.is_empty();
+    for entry in entries {
+        resolved.add(entry, &default_publishers, purpose, reading);
     }
     let publishers = Arc::new(BTreeSet::from_iter(resolved.keys.publishers.keys().copied()));
     for funder in open_senders(funders, reading).iter().filter_map(Signer::sender_key) {
         resolved.keys.add_funder(funder, &publishers);
     }
-    if let Some(place) = first.filter(|_| is_empty && reading.faults.is_empty()) {
-        let remedy = "a replica without attesters has no duty";
-        reading.fault(place.key("validators").fault("is empty here and in all other files", "at least one validator", remedy));
+    if let Some(path) = documents.keys().next().filter(|_| is_empty && reading.faults.is_empty()) {
+        let (place, remedy) = (FieldLocation::file(path).key("validators"), "a replica without attesters has no duty");
+        reading.fault(place.fault("is empty here and in all other files", "at least one validator", remedy));
     }
     resolved
 }
@@ -111,36 +80,50 @@ fn report_empty_publisher_lists(purpose: KeystorePurpose, reading: &mut LoadDiag
     }
 }
 
-fn check_versions(documents: &[ParsedFile], reading: &mut LoadDiagnostics) {
-    let Some(first) = documents.first() else { return };
-    for document in documents.iter().filter(|document| document.version != first.version) {
-        let found = format!("is {}, and {} in {}", document.version, first.version, first.place.path().display());
-        reading.fault(document.place.key("schemaVersion").fault(found, "one schema version in all files", ""));
+/// Reports the files that contradict each other.
+fn check_agreement(documents: &Documents, reading: &mut LoadDiagnostics) {
+    let Some((first_path, first)) = documents.first_key_value() else { return };
+    for (path, document) in documents.iter().filter(|(_, document)| document.schema_version != first.schema_version) {
+        let found = format!("is {}, and {} in {}", document.schema_version, first.schema_version, first_path.display());
+        reading.fault(FieldLocation::file(path).key("schemaVersion").fault(found, "one schema version in all files", ""));
+    }
+    let mut provers = documents.iter().filter(|(_, document)| document.prover.is_some()).map(|(path, _)| path);
+    if let (Some(first), Some(second)) = (provers.next(), provers.next()) {
+        let found = format!("is set, and in {} too", first.display());
+        reading.fault(FieldLocation::file(second).key("prover").fault(found, "at most one prover in all files", MOVE_TO_BACKUP));
+    }
+    // The fault omits the URL, because a URL may contain credentials.
+    let signer_difference = |one: &SignerField, other: &SignerField| {
+        let meaning =
+            |SignerAccess { remote_signer_url, cert_path, cert_pass }| (Url::parse(&remote_signer_url), cert_path, cert_pass);
+        (meaning(one.access()) != meaning(other.access())).then(|| "differs from the value in another file".to_owned())
+    };
+    require_equal(&top_level(documents, "remoteSigner", |fields| &fields.remote_signer), signer_difference, reading);
+    require_equal(
+        &top_level(documents, "coinbase", |fields| &fields.coinbase),
+        |one, other| difference::<Address>(one, other),
+        reading,
+    );
+    let recipients = top_level(documents, "feeRecipient", |fields| &fields.fee_recipient);
+    require_equal(&recipients, |one, other| difference::<B256>(one, other), reading);
+}
+
+/// Reports each value that `difference` tells from the first.
+fn require_equal<T>(
+    values: &[(FieldLocation, &T)],
+    difference: impl Fn(&T, &T) -> Option<String>,
+    reading: &mut LoadDiagnostics,
+) {
+    for (place, value) in values {
+        if let Some(found) = difference(value, values[0].1) {
+            reading.fault(place.fault(found, "one value in all files", "set it per validator, or in one file only"));
+        }
     }
 }
 
-/// Merges the files' defaults and returns them with all validators. Default publishers are concatenated. The default coinbase and
-/// fee recipient must be equal in all files that set them.
-fn merge_defaults(
-    documents: Vec<ParsedFile>,
-    purpose: KeystorePurpose,
-    reading: &mut LoadDiagnostics,
-) -> (MergedDefaults, Vec<ValidatorEntry>) {
-    let mut shared = MergedDefaults { publishers: Vec::new(), coinbase: None, coinbase_place: None, fee_recipient: None };
-    let mut validators = Vec::new();
-    for document in documents {
-        validators.extend(document.validators);
-        let defaults = document.defaults;
-        shared.publishers.extend(resolve_publishers(defaults.publishers, purpose, reading));
-        if let Some((place, coinbase)) = defaults.coinbase {
-            set_or_check_equal(&mut shared.coinbase, &place, coinbase, reading);
-            shared.coinbase_place = Some(place);
-        }
-        if let Some((place, recipient)) = defaults.fee_recipient {
-            set_or_check_equal(&mut shared.fee_recipient, &place, recipient, reading);
-        }
-    }
-    (shared, validators)
+fn difference<T: std::str::FromStr + PartialEq + std::fmt::Display>(one: &str, other: &str) -> Option<String> {
+    let (one, other) = (one.parse::<T>().ok()?, other.parse::<T>().ok()?);
+    (one != other).then(|| format!("is {one}, and {other} in another file"))
 }
 
 /// Opens the accounts that pay for L1 transactions.
@@ -209,47 +192,25 @@ fn report_zero_coinbase(place: &FieldLocation, purpose: KeystorePurpose, reading
     }
 }
 
-fn set_or_check_equal<T: Copy + PartialEq + std::fmt::Display>(
-    known: &mut Option<T>,
-    place: &FieldLocation,
-    value: T,
-    reading: &mut LoadDiagnostics,
-) {
-    match known {
-        Some(known) if *known != value => {
-            let found = format!("is {value}, and {known} in another file");
-            reading.fault(place.fault(found, "one value in all files", "set it per validator, or in one file only"));
-        }
-        Some(_) | None => *known = Some(value),
-    }
-}
-
 impl ResolvedKeys {
-    fn add(
-        &mut self,
-        validator: ValidatorEntry,
-        shared: &MergedDefaults,
-        purpose: KeystorePurpose,
-        reading: &mut LoadDiagnostics,
-    ) {
-        let ValidatorEntry { place, attesters, coinbase, publishers, fee_recipient, funders } = validator;
+    fn add(&mut self, entry: FullEntry<'_>, defaults: &[Signer], purpose: KeystorePurpose, reading: &mut LoadDiagnostics) {
+        let FullEntry { place, attesters, coinbase, publishers, fee_recipient, funders, .. } = entry;
+        let is_faulty = attesters.is_empty();
         let attesters: Vec<_> = attesters.into_iter().flat_map(|account| account.resolve(reading)).collect();
         let payers = match publishers {
             Some(own) => self.add_publishers(&resolve_publishers(own, purpose, reading)),
-            None if !shared.publishers.is_empty() || purpose == KeystorePurpose::Signing => {
-                let defaults = self.default_publishers.take().unwrap_or_else(|| self.add_publishers(&shared.publishers));
-                self.default_publishers.insert(defaults).clone()
+            None if !defaults.is_empty() || purpose == KeystorePurpose::Signing => {
+                let list = self.default_publishers.take().unwrap_or_else(|| self.add_publishers(defaults));
+                self.default_publishers.insert(list).clone()
             }
             None => self.add_publishers(&check_publishers(attesters.clone(), purpose, reading)),
         };
-        let recipient = match (fee_recipient, shared.fee_recipient) {
-            (FeeRecipientField::Given(recipient), _) | (FeeRecipientField::Absent, Some(recipient)) => recipient,
-            (FeeRecipientField::Absent, None) => {
-                let remedy = "put the address of your Aztec account there, or 0x and 64 zeros";
-                reading.fault(place.key("feeRecipient").fault("is missing", "an Aztec address", remedy));
-                return;
-            }
-            (FeeRecipientField::Faulty, _) => return,
+        if fee_recipient.is_none() && !is_faulty {
+            let remedy = "put the address of your Aztec account there, or 0x and 64 zeros";
+            reading.fault(place.key("feeRecipient").fault("is missing", "an Aztec address", remedy));
+        }
+        let Some(recipient) = fee_recipient.and_then(|text| Fr::from_be_bytes(&text.parse::<B256>().ok()?.0).ok()) else {
+            return;
         };
         if recipient == Fr::ZERO {
             let message =
@@ -259,11 +220,10 @@ impl ResolvedKeys {
         for funder in open_senders(funders, reading).iter().filter_map(Signer::sender_key) {
             self.keys.add_funder(funder, &payers.set);
         }
-        let coinbase_place = coinbase.map(|_| place.key("coinbase")).or_else(|| shared.coinbase_place.clone());
-        let coinbase = coinbase.or(shared.coinbase);
-        if let Some(place) = coinbase_place.filter(|_| coinbase == Some(Address::ZERO)) {
-            report_zero_coinbase(&place, purpose, reading);
+        if let Some((place, Address::ZERO)) = &coinbase {
+            report_zero_coinbase(place, purpose, reading);
         }
+        let coinbase = coinbase.map(|(_, coinbase)| coinbase);
         for attester in attesters {
             let address = attester.signer.address();
             let entry = AttesterEntry {

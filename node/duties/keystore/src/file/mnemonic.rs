@@ -9,11 +9,11 @@ use alloy_primitives::{B256, keccak256};
 use coins_bip32::xkeys::{Parent, XPriv};
 use coins_bip39::{English, Mnemonic};
 use k256::ecdsa::SigningKey;
-use zeroize::Zeroizing;
 
 use super::diagnostics::LoadDiagnostics;
-use super::document::reject_unknown_fields;
+use super::parse::reject_unknown_fields;
 use super::value;
+use crate::document::{MnemonicRange, Secret};
 use crate::fault::FieldLocation;
 use crate::json::Json;
 use crate::key::Key;
@@ -46,68 +46,46 @@ impl fmt::Debug for PhraseRoots {
     }
 }
 
-/// A BIP-39 phrase, with the ranges of account and address indices to derive keys for.
-pub(super) struct MnemonicAccount {
-    phrase: Zeroizing<String>,
-    address_index: u32,
-    account_index: u32,
-    address_count: u32,
-    account_count: u32,
+/// Parses an account of the form `{mnemonic, ...}`. The phrase is checked when its keys are derived.
+pub(super) fn read(place: &FieldLocation, json: &Json, reading: &mut LoadDiagnostics) -> Option<MnemonicRange> {
+    reject_unknown_fields(place, json, &["mnemonic", "addressIndex", "accountIndex", "addressCount", "accountCount"], reading);
+    let earlier_faults = reading.faults.len();
+    let phrase = reading.ok_or_record(value::text(&place.key("mnemonic"), json.member("mnemonic")?, "a BIP-39 phrase"));
+    let mut number = |name, min, max| reading.ok_or_record(value::number(&place.key(name), json.member(name)?, min, max));
+    let range = MnemonicRange {
+        address_index: number("addressIndex", 0, INDEX_MAX),
+        account_index: number("accountIndex", 0, INDEX_MAX),
+        address_count: number("addressCount", 1, KEYS_MAX),
+        account_count: number("accountCount", 1, KEYS_MAX),
+        mnemonic: Secret::new(phrase?),
+    };
+    let (accounts, addresses) = (range.accounts(), range.addresses());
+    if accounts.end.max(addresses.end) > INDEX_MAX
+        || (accounts.end - accounts.start) * (addresses.end - addresses.start) > KEYS_MAX
+    {
+        reading.fault(place.fault("specifies too many keys", format!("at most {KEYS_MAX} keys, with indices below 2^31"), ""));
+    }
+    (reading.faults.len() == earlier_faults).then_some(range)
 }
 
-impl MnemonicAccount {
-    pub(super) fn read(place: &FieldLocation, json: &Json, reading: &mut LoadDiagnostics) -> Option<Self> {
-        reject_unknown_fields(
-            place,
-            json,
-            &["mnemonic", "addressIndex", "accountIndex", "addressCount", "accountCount"],
-            reading,
-        );
-        let phrase = reading.ok_or_record(value::text(&place.key("mnemonic"), json.member("mnemonic")?, "a BIP-39 phrase"));
-        let mut number = |name: &str, min: u32, max: u32| match json.member(name) {
-            Some(json) => reading.ok_or_record(value::number(&place.key(name), json, min, max)),
-            None => Some(min),
-        };
-        let (address_index, account_index) = (number("addressIndex", 0, INDEX_MAX), number("accountIndex", 0, INDEX_MAX));
-        let (address_count, account_count) = (number("addressCount", 1, KEYS_MAX), number("accountCount", 1, KEYS_MAX));
-        let mnemonic = Self {
-            phrase: Zeroizing::new(phrase?.trim().to_owned()),
-            address_index: address_index?,
-            account_index: account_index?,
-            address_count: address_count?,
-            account_count: account_count?,
-        };
-        mnemonic.check(place, reading).then_some(mnemonic)
-    }
-
-    fn check(&self, place: &FieldLocation, reading: &mut LoadDiagnostics) -> bool {
-        let keys = self.address_count.checked_mul(self.account_count);
-        let ends = [(self.address_index, self.address_count), (self.account_index, self.account_count)];
-        let in_range = ends.iter().all(|(index, count)| index.checked_add(*count).is_some_and(|end| end <= INDEX_MAX));
-        if in_range && keys.is_some_and(|keys| keys <= KEYS_MAX) {
-            return true;
-        }
-        reading.fault(place.fault("specifies too many keys", format!("at most {KEYS_MAX} keys, with indices below 2^31"), ""));
-        false
-    }
-
+impl MnemonicRange {
     /// Derives the keys at `m/44'/60'/account'/0/address`, ordered by account index and then by address index.
     ///
     /// Source: npm @aztec/node-keystore 4.1.2, `src/keystore_manager.ts`.
     pub(super) fn keys(&self, place: &FieldLocation, reading: &mut LoadDiagnostics) -> Vec<Key> {
-        let mut keys = Vec::new();
-        for account in self.account_index..self.account_index.saturating_add(self.account_count) {
+        let (phrase, mut keys) = (self.mnemonic.trim(), Vec::new());
+        for account in self.accounts() {
             // A reload finds most keys in the cache, and then needs no parent.
-            let parent = LazyCell::new(|| reading.phrase_roots.parent_key(&self.phrase, account));
-            for address in self.address_index..self.address_index.saturating_add(self.address_count) {
+            let parent = LazyCell::new(|| reading.phrase_roots.parent_key(phrase, account));
+            for address in self.addresses() {
                 let path = format!("m/44'/60'/{account}'/0/{address}");
                 let derive = || Some(Key::from_secret(SigningKey::clone(parent.as_ref()?.derive_child(address).ok()?.as_ref())));
-                let Some(key) = reading.cache.get_or_open(&self.phrase, &path, derive) else {
-                    let found = format!("is <{} words>", self.phrase.split_whitespace().count());
+                let Some(key) = reading.cache.get_or_open(phrase, &path, derive) else {
+                    let found = format!("is <{} words>", phrase.split_whitespace().count());
                     reading.fault(place.key("mnemonic").fault(
                         found,
                         "a BIP-39 phrase in English with a right checksum",
-                        self.remedy(),
+                        Self::remedy(phrase),
                     ));
                     return Vec::new();
                 };
@@ -118,12 +96,12 @@ impl MnemonicAccount {
     }
 
     /// Returns the advice for a phrase from which no key can be derived.
-    fn remedy(&self) -> String {
-        let has_other_spacing = self.phrase.split(' ').any(|word| word.is_empty() || word.contains(char::is_whitespace));
-        match ollin_console::mnemonic::stray_characters(&self.phrase) {
+    fn remedy(phrase: &str) -> String {
+        let has_other_spacing = phrase.split(' ').any(|word| word.is_empty() || word.contains(char::is_whitespace));
+        match ollin_console::mnemonic::stray_characters(phrase) {
             Some(strays) => format!("it holds {strays}: write only the words, separated by spaces"),
             None if has_other_spacing => "separate its words by single spaces".to_owned(),
-            None if self.phrase.contains(char::is_uppercase) => "write its words in lower case".to_owned(),
+            None if phrase.contains(char::is_uppercase) => "write its words in lower case".to_owned(),
             None => "check the number and the spelling of its words".to_owned(),
         }
     }
@@ -137,7 +115,6 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::file::inspect::derive_keys;
 
     const PHRASES: [&str; 2] = [
         "test test test test test test test test test test test junk",
@@ -150,7 +127,8 @@ mod tests {
         for (account, address) in [(0, 0), (0, 7), (3, 0), (INDEX_MAX - 1, INDEX_MAX - 1)] {
             for phrase in PHRASES {
                 let entry = json!({ "mnemonic": phrase, "accountIndex": account, "addressIndex": address }).to_string();
-                let keys = derive_keys(&FieldLocation::file(Path::new("a.json")), &entry, &mut reading).unwrap();
+                let place = FieldLocation::file(Path::new("a.json"));
+                let keys = read(&place, &Json::parse(&entry).unwrap(), &mut reading).unwrap().keys(&place, &mut reading);
                 let path = format!("m/44'/60'/{account}'/0/{address}");
                 let expected = MnemonicBuilder::english().phrase(phrase).derivation_path(&path).unwrap().build().unwrap();
                 assert_eq!(Vec::from_iter(keys.iter().map(Key::address)), [expected.address()], "{path}");

@@ -5,7 +5,6 @@ mod bls;
 mod client_certificate;
 mod diagnostics;
 mod directory;
-mod document;
 #[cfg(test)]
 mod fuzz;
 pub(crate) mod inspect;
@@ -13,6 +12,8 @@ mod key_cache;
 mod merge;
 mod mnemonic;
 mod non_keystore;
+mod open;
+mod parse;
 mod purpose;
 mod remote_signer;
 mod stamps;
@@ -31,6 +32,7 @@ use ollin_text::limit;
 use zeroize::Zeroizing;
 
 use crate::attester::AttesterEntry;
+use crate::document::entries::Documents;
 use crate::fault::{FieldLocation, KeystoreError, KeystoreFault};
 use crate::hardware::ModuleClient;
 use crate::json::Json;
@@ -40,9 +42,9 @@ use crate::signer::Signer;
 pub use bls::BlsSource;
 pub(crate) use diagnostics::{LoadDiagnostics, LoadMode};
 use directory::{DirectoryListing, FileKind, UnreadableFile};
-use document::ParsedFile;
 pub(crate) use key_cache::KeyCache;
 use non_keystore::NonKeystoreFile;
+pub(crate) use open::written_keys;
 pub use purpose::{BareAddresses, KeystorePurpose};
 pub(crate) use stamps::FileStamps;
 pub use warning::{KeystoreWarning, KeystoreWarningCode};
@@ -132,7 +134,8 @@ pub(crate) fn open(
     purpose: KeystorePurpose,
     reading: &mut LoadDiagnostics,
 ) -> Result<UnboundKeystore, KeystoreError> {
-    let resolved = merge::resolve(read_documents(path, reading)?, purpose, reading);
+    let resolved =
+        merge::resolve(&read_documents(&read_json(&keystore_files(path, reading)?, reading)?, reading), purpose, reading);
     if resolved.keys.attesters.is_empty() || !reading.faults.is_empty() {
         reading.fail_for_files_skipped_after(0);
     }
@@ -144,10 +147,8 @@ pub(crate) fn open(
     Ok(UnboundKeystore { keys: resolved.keys, module: None, reloader: None, bls: resolved.bls, warnings, notes, is_incomplete })
 }
 
-fn read_documents(path: &Path, reading: &mut LoadDiagnostics) -> Result<Vec<ParsedFile>, KeystoreError> {
-    let parsed = parse(&keystore_files(path, reading)?, reading)?;
-    let signer = merge::default_signer(&parsed, reading);
-    Ok(parsed.iter().filter_map(|(place, json)| document::read(place, json, signer.as_ref(), reading)).collect())
+fn read_documents(files: &[(FieldLocation, Json)], reading: &mut LoadDiagnostics) -> Documents {
+    files.iter().filter_map(|(place, json)| Some((place.path().to_owned(), parse::read(place, json, reading)?))).collect()
 }
 
 /// Returns the file at `path`, or the keystore files in the directory at `path`. Only a replica's start goes on without a file
@@ -170,7 +171,7 @@ fn keystore_files(path: &Path, reading: &mut LoadDiagnostics) -> Result<Vec<Path
 }
 
 /// Parses the files as JSON and returns those that are keystores.
-fn parse(files: &[PathBuf], reading: &mut LoadDiagnostics) -> Result<Vec<(FieldLocation, Json)>, KeystoreError> {
+fn read_json(files: &[PathBuf], reading: &mut LoadDiagnostics) -> Result<Vec<(FieldLocation, Json)>, KeystoreError> {
     let mut parsed = Vec::new();
     for file in files {
         let place = FieldLocation::file(file);

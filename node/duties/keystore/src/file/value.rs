@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use alloy_primitives::{Address, hex};
+use k256::SecretKey;
 use ollin_console::path::sought_in;
 use ollin_console::secret;
 use ollin_protocol::field::Fr;
@@ -11,21 +12,24 @@ use zeroize::Zeroizing;
 
 use crate::fault::{FieldLocation, KeystoreFault};
 use crate::json::Json;
-use crate::key::Key;
 
 /// The maximum length of an invalid value that is quoted in a message. A longer value might reveal a large part of a private key.
 const SHOWN_CHARACTERS_MAX: usize = 24;
 
-/// Parses a private key given as `0x` and 64 hex digits.
-pub(super) fn private_key(place: &FieldLocation, text: &str) -> Result<Key, KeystoreFault> {
+/// Decodes `0x` and 64 hex digits.
+pub(super) fn key_bytes(text: &str) -> Option<Zeroizing<[u8; 32]>> {
+    let mut bytes = Zeroizing::new([0; 32]);
+    let digits = text.strip_prefix("0x").filter(|digits| digits.len() == 64)?;
+    hex::decode_to_slice(digits, bytes.as_mut_slice()).ok().map(|()| bytes)
+}
+
+/// Parses a private key. It leaves the slow derivation of the address to the caller that needs it.
+pub(super) fn private_key(place: &FieldLocation, text: &str) -> Result<SecretKey, KeystoreFault> {
     let rule = "a private key: 0x and 64 hex digits";
-    let mut bytes = Zeroizing::new([0_u8; 32]);
-    let digits = text.strip_prefix("0x").filter(|digits| digits.len() == 64);
-    let is_hex = digits.is_some_and(|digits| hex::decode_to_slice(digits, bytes.as_mut_slice()).is_ok());
-    if is_hex {
+    if let Some(bytes) = key_bytes(text) {
         let range = "a number from 1 to the order of secp256k1 less 1";
         let make = "make a key with `ollin keys new`";
-        return Key::from_bytes(&bytes).ok_or_else(|| place.fault(describe_secret(text), range, make));
+        return SecretKey::from_slice(bytes.as_slice()).map_err(|_| place.fault(describe_secret(text), range, make));
     }
     let remedy = if is_placeholder(text) {
         "this is the guide's placeholder, put the key itself in its place (`ollin keys new` makes one)"
@@ -84,12 +88,12 @@ pub(super) fn aztec_address(place: &FieldLocation, json: &Json) -> Result<Fr, Ke
     })
 }
 
-/// Parses the URL of a remote signer. A fault does not quote the URL, because it may contain credentials.
-pub(super) fn signer_url(place: &FieldLocation, json: &Json) -> Result<Url, KeystoreFault> {
+/// Checks the URL of a remote signer. A fault does not quote the URL, because it may contain credentials.
+pub(super) fn signer_url(place: &FieldLocation, json: &Json) -> Result<String, KeystoreFault> {
     let rule = "the URL of a remote signer, with http:// or https://";
     let text = text(place, json, rule)?;
     let url = Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
-    url.ok_or_else(|| place.fault(describe_secret(text), rule, ""))
+    url.map(|_| text.to_owned()).ok_or_else(|| place.fault(describe_secret(text), rule, ""))
 }
 
 /// Returns the JSON value as a string. For any other type, returns a fault with `rule` as the expected value.
