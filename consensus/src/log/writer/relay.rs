@@ -12,7 +12,7 @@ use crate::state::holder::HoldRefusal;
 use crate::state::relayed::{RelayReceipt, RelayedRequest};
 use crate::transport::{FrameRequest, FrameResponse, RelayKind};
 
-/// The pause before a relayed request is sent again, to the same leader or its successor.
+/// The longest pause before a relayed request is sent again, to the same leader or its successor.
 const RETRY_BACKOFF: Duration = Duration::from_millis(10);
 
 /// A request that is being relayed. If its caller goes away before the deadline, the missing result does not count against the leader.
@@ -37,8 +37,11 @@ impl CommandWriter {
         let started = runtime::now();
         let kind = if matches!(relayed, RelayedRequest::Position) { RelayKind::Query } else { RelayKind::Write };
         let _pending = PendingRequest { writer: self, kind, deadline };
+        let (mut applied, mut role) = (self.progress.applied.subscribe(), self.role.clone());
         let tries = async {
             loop {
+                applied.mark_unchanged();
+                role.mark_unchanged();
                 if let Some(reason) = self.shared.halt.reason() {
                     return Err(LogError::Halted { reason });
                 }
@@ -47,7 +50,13 @@ impl CommandWriter {
                 {
                     return Ok(receipt.refusal);
                 }
-                runtime::sleep(RETRY_BACKOFF).await;
+                // A new leader serves from the moment at which its first entry is applied.
+                tokio::select! {
+                    biased;
+                    Ok(()) = applied.changed() => {}
+                    Ok(()) = role.changed() => {}
+                    () = runtime::sleep(RETRY_BACKOFF) => {}
+                }
             }
         };
         runtime::timeout_at(deadline, tries).await.unwrap_or_else(|_| Err(LogError::unknown(started)))
