@@ -36,7 +36,7 @@ pub use later_signer::{LaterRelease, LaterSigner};
 pub use node::{NodeSettings, TestNode};
 pub use operator::Operator;
 pub use rollup::TestRollup;
-pub use routine::{Pace, SlotRoutine, TransactionPool};
+pub use routine::{NodeSpeed, SlotRoutine, TransactionPool};
 pub use setup::SigningSetup;
 pub(crate) use signature_record::{RecordedSignature, SIGNATURES_FILE};
 pub use signer_script::OfficialSignerScript;

@@ -14,7 +14,7 @@ use crate::clock::{now_ms, sleep_until_ms};
 use crate::cluster::TestCluster;
 use crate::drop_in::statement::Schema;
 use crate::drop_in::{
-    CompanionProcess, NodeSettings, Pace, SigningOutcome, SlotRoutine, TestDuty, TestDutyKind, TestNode, TransactionPool,
+    CompanionProcess, NodeSettings, NodeSpeed, SigningOutcome, SlotRoutine, TestDuty, TestDutyKind, TestNode, TransactionPool,
 };
 use crate::test_chain::STEP_TIMEOUT;
 use crate::wait::until;
@@ -36,7 +36,7 @@ impl DrillNodes {
         world.start().await?;
         world.create(Family::V5, &attesters).await?;
         let (completed, mut tasks, mut companions) = (Rc::default(), JoinSet::new(), Vec::new());
-        for (id, first_replica, pace) in [("node-1", 1, Pace::Faster), ("node-2", 2, Pace::Slower)] {
+        for (id, first_replica, pace) in [("node-1", 1, NodeSpeed::Faster), ("node-2", 2, NodeSpeed::Slower)] {
             let replicas = world.access(id, &TestCluster::ids_starting_with(first_replica));
             let companion = CompanionProcess::start(&replicas, &world.directory().join(format!("companion-of-{id}"))).await?;
             let (access, rollup, attesters) = (companion.access.clone(), world.site.first_rollup(), attesters.clone());
@@ -54,7 +54,7 @@ impl DrillNodes {
     }
 }
 
-async fn play_every_slot(node: TestNode<'static>, pace: Pace, completed: Rc<RefCell<BTreeSet<u64>>>) {
+async fn play_every_slot(node: TestNode<'static>, pace: NodeSpeed, completed: Rc<RefCell<BTreeSet<u64>>>) {
     let NodeSettings { rollup, attesters, .. } = &node.settings;
     let sign = async |duty: TestDuty| {
         let is_signed = matches!(node.sign(&duty).await, Ok(SigningOutcome::Signed));

@@ -34,7 +34,7 @@ pub enum TransactionPool {
 
 /// A node's speed compared with the other node of its pair.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Pace {
+pub enum NodeSpeed {
     Faster,
     Slower,
 }
@@ -55,7 +55,7 @@ impl SlotRoutine {
 
     /// Requests each duty at its time through `sign`, which returns true if the node obtained a signature. A node that does not
     /// get its own proposer's first block requests nothing more in that slot, not even attestations.
-    pub async fn play(&self, pace: Pace, sign: impl AsyncFn(TestDuty) -> bool) {
+    pub async fn play(&self, pace: NodeSpeed, sign: impl AsyncFn(TestDuty) -> bool) {
         let request = async |attester: &DevAccount, kind| {
             sleep_until_ms(self.request_ms(kind, pace)).await;
             sign(TestDuty::new(attester, self.slot, kind)).await
@@ -75,7 +75,7 @@ impl SlotRoutine {
     }
 
     /// Returns the Unix time in milliseconds of the request for a duty. The recorded times are scaled to the slot's length.
-    fn request_ms(&self, kind: TestDutyKind, pace: Pace) -> u64 {
+    fn request_ms(&self, kind: TestDutyKind, pace: NodeSpeed) -> u64 {
         // With an empty pool, a node asks for block 0 about 55 s into mainnet's 72 s, and makes its checkpoint right after it.
         let (block, checkpoint) = if self.pool == TransactionPool::Filled { (32, 620) } else { (764, 780) };
         let thousandths_of_slot = match kind {
@@ -85,7 +85,7 @@ impl SlotRoutine {
             Attestation => checkpoint + 14,
             Bundle => checkpoint + 44,
         };
-        let lag = if pace == Pace::Slower { 30 } else { 0 };
+        let lag = if pace == NodeSpeed::Slower { 30 } else { 0 };
         Self::start_ms(&self.clock, self.slot) + self.clock.slot_duration * (thousandths_of_slot + lag)
     }
 }

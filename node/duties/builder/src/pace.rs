@@ -19,7 +19,7 @@ pub struct SubSlot {
 
 /// The timetable's decision on whether a block may be started now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Pace {
+pub enum SubSlotDecision {
     /// A block may be started in this sub-slot.
     Build(SubSlot),
     /// No block may be started until the next sub-slot begins.
@@ -44,18 +44,18 @@ impl SubSlot {
 
 /// Decides whether a block may be started now. `elapsed` is the time since building could begin for this slot, and `first_free`
 /// is the number of the first sub-slot that is not used yet.
-pub fn pace(timetable: &Timetable, elapsed: Duration, first_free: u64) -> Pace {
+pub fn pace(timetable: &Timetable, elapsed: Duration, first_free: u64) -> SubSlotDecision {
     let Some(length) = timetable.block_duration else {
-        return if first_free == 0 { Pace::Build(SubSlot::latest(timetable)) } else { Pace::Over };
+        return if first_free == 0 { SubSlotDecision::Build(SubSlot::latest(timetable)) } else { SubSlotDecision::Over };
     };
     let count = timetable.maximum_blocks;
     let left = |number| Some((number, timetable.block_deadline(number)?.checked_sub(elapsed)?));
     match (first_free..count).filter_map(left).find(|(_, left)| *left >= min_time_to_start(timetable)) {
-        None => Pace::Over,
-        Some((1.., left)) if left > length => Pace::Wait,
+        None => SubSlotDecision::Over,
+        Some((1.., left)) if left > length => SubSlotDecision::Wait,
         // Allow only a third of the time. The last transaction may overrun it, and a follower should re-execute the block within
         // half a sub-slot.
-        Some((number, left)) => Pace::Build(SubSlot { number, count, time: left.min(length) / 3 }),
+        Some((number, left)) => SubSlotDecision::Build(SubSlot { number, count, time: left.min(length) / 3 }),
     }
 }
 
@@ -87,22 +87,25 @@ mod tests {
         Timetable::new(&schedule, Duration::from_secs(36), Duration::from_secs(2), block_s.map(Duration::from_secs)).unwrap()
     }
 
-    fn build(number: u64, count: u64, time_ms: u64) -> Pace {
-        Pace::Build(SubSlot { number, count, time: Duration::from_millis(time_ms) })
+    fn build(number: u64, count: u64, time_ms: u64) -> SubSlotDecision {
+        SubSlotDecision::Build(SubSlot { number, count, time: Duration::from_millis(time_ms) })
     }
 
     #[test]
     fn a_block_may_start_from_the_beginning_of_its_sub_slot_until_two_seconds_remain() {
         let at = |ms, first_free| pace(&mainnet(Some(6)), Duration::from_millis(ms), first_free);
-        assert_eq!([at(0, 0), at(4_000, 0), at(5_001, 0)], [build(0, 4, 2_000), build(0, 4, 1_000), Pace::Wait]);
-        assert_eq!([at(100, 1), at(6_999, 1), at(7_000, 1)], [Pace::Wait, Pace::Wait, build(1, 4, 2_000)]);
-        assert_eq!([at(19_000, 1), at(23_001, 1), at(19_000, 4)], [build(3, 4, 2_000), Pace::Over, Pace::Over]);
+        assert_eq!([at(0, 0), at(4_000, 0), at(5_001, 0)], [build(0, 4, 2_000), build(0, 4, 1_000), SubSlotDecision::Wait]);
+        assert_eq!([at(100, 1), at(6_999, 1), at(7_000, 1)], [SubSlotDecision::Wait, SubSlotDecision::Wait, build(1, 4, 2_000)]);
+        assert_eq!(
+            [at(19_000, 1), at(23_001, 1), at(19_000, 4)],
+            [build(3, 4, 2_000), SubSlotDecision::Over, SubSlotDecision::Over]
+        );
     }
 
     #[test]
     fn a_slot_without_sub_slots_builds_one_block_even_after_a_late_start() {
         let at = |seconds, first_free| pace(&mainnet(None), Duration::from_secs(seconds), first_free);
-        assert_eq!([at(0, 0), at(25, 0), at(0, 1)], [build(0, 1, 1_000), build(0, 1, 1_000), Pace::Over]);
+        assert_eq!([at(0, 0), at(25, 0), at(0, 1)], [build(0, 1, 1_000), build(0, 1, 1_000), SubSlotDecision::Over]);
         assert_eq!(start_deadline(&mainnet(None)), Duration::from_secs(26));
     }
 
@@ -110,7 +113,8 @@ mod tests {
     fn the_slot_start_deadline_leaves_time_to_start_in_the_last_sub_slot() {
         for block_s in 1..=15 {
             let timetable = mainnet(Some(block_s));
-            let is_last = |at: &Duration| matches!(pace(&timetable, *at, 0), Pace::Build(sub_slot) if sub_slot.is_last());
+            let is_last =
+                |at: &Duration| matches!(pace(&timetable, *at, 0), SubSlotDecision::Build(sub_slot) if sub_slot.is_last());
             let from = (0..72_000).step_by(100).map(Duration::from_millis).find(is_last).unwrap();
             assert!(start_deadline(&timetable) - from >= Duration::from_secs(2 * block_s - 1), "blocks of {block_s} s");
         }

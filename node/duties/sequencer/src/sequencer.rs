@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use alloy_primitives::Address;
 use futures::future::join_all;
 use ollin_builder::claims::{PendingClaim, SlotClaims};
-use ollin_builder::pace::{Pace, SubSlot, pace, start_deadline};
+use ollin_builder::pace::{SubSlot, SubSlotDecision, pace, start_deadline};
 use ollin_builder::proposal::Recipients;
 use ollin_builder::{
     Author, BlockBudget, BlockPolicy, BuildRequest, ExecutedClaims, ExecutionError, Executor, L1Inputs, L1View, TransientError,
@@ -342,11 +342,11 @@ impl Sequencer {
     async fn extend(&mut self, proposer: Address, earlier: &SlotClaims) -> Result<ExecutedClaims, Interrupt> {
         let slot = self.work.slot;
         let sub_slot = match self.pace(earlier) {
-            Pace::Wait => return Err(Retry::NextBlock.into()),
-            Pace::Build(sub_slot) => sub_slot,
+            SubSlotDecision::Wait => return Err(Retry::NextBlock.into()),
+            SubSlotDecision::Build(sub_slot) => sub_slot,
             // Build a first block anyway, because `decide` found that there is still time to start.
-            Pace::Over if earlier.is_empty() => SubSlot::latest(&self.config.timetable),
-            Pace::Over => return self.close(proposer, &earlier.blocks, self.view.inputs(slot, proposer).await?).await,
+            SubSlotDecision::Over if earlier.is_empty() => SubSlot::latest(&self.config.timetable),
+            SubSlotDecision::Over => return self.close(proposer, &earlier.blocks, self.view.inputs(slot, proposer).await?).await,
         };
         let budget = self.budget(earlier, sub_slot);
         if !self.executor.has_enough(earlier, &budget) {
@@ -433,9 +433,9 @@ impl Sequencer {
 
     /// Decides whether the slot's next block may be started now, given its `earlier` blocks. The log does not record sub-slots,
     /// so each earlier block is assumed to have used at least one.
-    fn pace(&self, earlier: &SlotClaims) -> Pace {
+    fn pace(&self, earlier: &SlotClaims) -> SubSlotDecision {
         if earlier.blocks.last().is_some_and(|block| block.is_last) {
-            return Pace::Over;
+            return SubSlotDecision::Over;
         }
         let first_free = self.work.first_free.max(earlier.blocks.len() as u64);
         pace(&self.config.timetable, since_build_start(&self.schedule, self.work.slot), first_free)

@@ -66,7 +66,7 @@ fn duty_of(insert: &RecordedRequest) -> TestDuty {
 async fn the_winner_and_the_loser_of_a_slot_request_the_recorded_duties_in_order_and_the_winner_on_time() {
     let recording = Recording::of_whole_nodes();
     let routine = routine(&recording);
-    for (node, pace, count) in [(BUILDER, Pace::Faster, 7), ("node-1", Pace::Slower, 2)] {
+    for (node, pace, count) in [(BUILDER, NodeSpeed::Faster, 7), ("node-1", NodeSpeed::Slower, 2)] {
         let requested = RefCell::new(Vec::new());
         let sign = async |duty: TestDuty| {
             requested.borrow_mut().push(duty);

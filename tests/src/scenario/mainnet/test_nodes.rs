@@ -23,7 +23,7 @@ use super::{FIRST_KEYS, NODES, NodePair};
 use crate::clock::sleep_until_ms;
 use crate::drop_in::statement::Schema;
 use crate::drop_in::{
-    CompanionProcess, NodeSettings, Pace, SigningOutcome, SlotRoutine, TestDuty, TestDutyKind, TestNode, TransactionPool,
+    CompanionProcess, NodeSettings, NodeSpeed, SigningOutcome, SlotRoutine, TestDuty, TestDutyKind, TestNode, TransactionPool,
     new_lock_token,
 };
 use crate::rpc::{Rpc, quantity};
@@ -75,7 +75,7 @@ impl<'a> TestPair<'a> {
             tokio::select! {
                 () = sleep_until_ms(SlotRoutine::start_ms(&self.site.clock, slot)) => {
                     self.settle_next_proposers().await?;
-                    running.extend([self.play(0, Pace::Faster, slot), self.play(1, Pace::Slower, slot)]);
+                    running.extend([self.play(0, NodeSpeed::Faster, slot), self.play(1, NodeSpeed::Slower, slot)]);
                     slot += 1;
                 }
                 Some(played) = running.next() => played?,
@@ -95,7 +95,7 @@ impl<'a> TestPair<'a> {
             .map(drop)
     }
 
-    async fn play(&self, index: usize, pace: Pace, slot: u64) -> Result<()> {
+    async fn play(&self, index: usize, pace: NodeSpeed, slot: u64) -> Result<()> {
         let (node, committee) = (&self.nodes[index], self.attesters.borrow().clone());
         let (proposer, publisher) = (self.site.proposer(slot).await?, self.site.l1_info().publisher_keys[index].address);
         if self.stopped.get() == Some(index) {

@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::ledger::Ledger;
 use crate::clock::{now_ms, sleep_until_ms};
-use crate::drop_in::{Pace, SigningOutcome, SlotRoutine, TestDuty, TestDutyKind, TestNode, TestRollup, TransactionPool};
+use crate::drop_in::{NodeSpeed, SigningOutcome, SlotRoutine, TestDuty, TestDutyKind, TestNode, TestRollup, TransactionPool};
 use crate::test_chain::STEP_TIMEOUT;
 use crate::wait::until;
 
@@ -93,7 +93,7 @@ impl<'a> DutyStream<'a> {
         for duty in &due {
             self.ledger.borrow_mut().entry(rollup.address(), duty.key());
         }
-        let paces = if slot % 4 < 2 { [Pace::Faster, Pace::Slower] } else { [Pace::Slower, Pace::Faster] };
+        let paces = if slot % 4 < 2 { [NodeSpeed::Faster, NodeSpeed::Slower] } else { [NodeSpeed::Slower, NodeSpeed::Faster] };
         join_all(self.nodes_of(rollup).iter().zip(paces).map(|(node, pace)| self.play_node(node, &routine, pace))).await;
 
         // A faulty node asks for other roots a few seconds later, when another replica may lead.
@@ -106,12 +106,12 @@ impl<'a> DutyStream<'a> {
         }
     }
 
-    async fn play_node(&self, node: &TestNode<'_>, routine: &SlotRoutine, pace: Pace) {
+    async fn play_node(&self, node: &TestNode<'_>, routine: &SlotRoutine, pace: NodeSpeed) {
         let (attested, has_failed) = (RefCell::new(Vec::new()), Cell::new(false));
         let sign = async |duty: TestDuty| {
             if duty.kind != TestDutyKind::Attestation {
                 // The two nodes want different blocks and votes.
-                return self.sign(node, &if pace == Pace::Slower { duty.conflicting() } else { duty }).await;
+                return self.sign(node, &if pace == NodeSpeed::Slower { duty.conflicting() } else { duty }).await;
             }
             let is_signed = self.request(node, &duty).await.inspect_err(|_| has_failed.set(true)).unwrap_or(false);
             attested.borrow_mut().extend(is_signed.then(|| duty.key()));
