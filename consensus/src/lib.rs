@@ -122,5 +122,5 @@ pub use state::votes::{MAX_LISTED_VALIDATORS, VotePolicy, VotePolicyRefusal};
 pub use store::directory::{DirectoryError, require_unused};
 pub use store::{Disk, DiskBatch, DiskError, FatalHandler, StoreError, StoreTable, TableChange, TableRecord};
 pub use transport::admission::AdmissionRefusal;
-pub use transport::{FRAME_VERSION, LinkError, MemberSign, ServiceLink};
+pub use transport::{FRAME_VERSION, LinkError, MemberSign, ServiceLink, Timed};
 pub use view::{ClusterView, MemberView};

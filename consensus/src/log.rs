@@ -39,7 +39,7 @@ use std::time::{Duration, Instant};
 use alloy_primitives::Address;
 use ollin_guard::interchange::{ExportRefusal, Interchange};
 use ollin_guard::{AttesterState, BoundRoot, Duty, GuardCommand, Usage};
-use ollin_link::{ClusterFile, Service, ServiceRequest};
+use ollin_link::{ClusterFile, Inbox, Message, Service};
 use ollin_protocol::payload::DutyPayload;
 use ollin_protocol::units::{ReplicaId, SigningRoot, Slot};
 use openraft::async_runtime::WatchReceiver;
@@ -342,11 +342,14 @@ impl SigningLog {
         Ok(())
     }
 
-    /// Opens `service` for messages between replicas. Returns a link for sending requests and a receiver for the requests that
+    /// Opens `service` for messages between replicas. Returns a link for sending requests and the inbox of the requests that
     /// arrive from now on.
-    pub fn link(&self, service: Service) -> (ServiceLink, mpsc::Receiver<ServiceRequest>) {
+    pub fn link<Request: Message, Response: Message>(
+        &self,
+        service: Service<Request, Response>,
+    ) -> (ServiceLink<Request, Response>, Inbox<Request, Response>) {
         let Inner { shared, client, .. } = &*self.inner;
-        (ServiceLink { service, shared: shared.clone(), client: client.clone() }, shared.services.open(service))
+        (ServiceLink::new(service, shared, client), shared.services.open(service))
     }
 
     /// Checks whether this replica has halted. Its services still get requests then.
@@ -388,6 +391,7 @@ impl SigningLog {
             diverged: self.inner.shared.diverged_replicas(),
             watermark: state.guard().watermark(),
             members: MemberView::all(&metrics, &inner.shared),
+            retired_founders: state.roster().retired_founders(),
             frozen: state.guard().attesters().filter_map(|(_, attester_entry)| attester_entry.frozen).collect(),
             halted: inner.shared.halt.reason(),
             binding: state.guard().binding(),

@@ -39,7 +39,7 @@ pub(crate) use frame::{FrameRefusal, FrameRequest, FrameResponse};
 pub(crate) use frame::{inspect_request, inspect_response};
 pub(crate) use greeter::greet;
 pub(crate) use known_members::SetBy;
-pub use link::{LinkError, ServiceLink};
+pub use link::{LinkError, ServiceLink, Timed};
 pub(crate) use network::RaftClientFactory;
 pub(crate) use peers::{LocalProcess, TransportState};
 pub(crate) use server::{ForwardedRequest, ForwardedResponder, FrameServer, FrameServerParts};

@@ -53,6 +53,8 @@ pub struct ClusterView {
     /// The watermark. The guard has removed its records at or below this slot.
     pub watermark: Option<Slot>,
     pub members: Vec<MemberView>,
+    /// The number of the Raft ids with which the cluster was created that are no longer among its members.
+    pub retired_founders: usize,
     /// The foreign signature that froze each frozen attester. These attesters get no grants until an operator unfreezes them.
     pub frozen: Vec<ForeignSignature>,
     /// The reason why this replica halted, if it has.

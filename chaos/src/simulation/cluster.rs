@@ -6,7 +6,6 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 
-use alloy_primitives::Address;
 use ollin_consensus::simulation::{MemoryDisk, ProcessId, SimulatedWorld, SyncTimes};
 use ollin_consensus::{RaftTimers, RollupView};
 use ollin_protocol::units::ReplicaId;
@@ -38,8 +37,6 @@ pub(super) struct SimulatedCluster {
     pub(super) l1: SimulatedL1,
     pub(super) endpoints: SimulatedEndpoints,
     pub(super) signing_replicas: SigningReplicas,
-    /// The keys that another signer uses, each with the time at which it began.
-    pub(super) other_signers: BTreeMap<Address, Duration>,
     pub(super) calendar: TrueTime,
     replicas: Vec<ReplicaId>,
     pub(super) hosts: BTreeMap<HostId, SimulatedHost>,
@@ -91,7 +88,6 @@ impl SimulatedCluster {
             l1: SimulatedL1::new(calendar.clone()),
             endpoints: SimulatedEndpoints::default(),
             signing_replicas: SigningReplicas::default(),
-            other_signers: BTreeMap::new(),
             calendar,
             replicas: plan.hosts.iter().map(|host| ReplicaId::new(host.0)).collect(),
             hosts: BTreeMap::new(),

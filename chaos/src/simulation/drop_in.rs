@@ -13,6 +13,7 @@ mod keys;
 mod node;
 mod other_signer;
 mod plan;
+mod proposal_stop;
 mod punctual_node;
 mod replica;
 pub(super) mod rollup;

@@ -128,7 +128,9 @@ impl SimulatedCluster {
             SimulatedFault::Endpoints { selection, fault, down } => {
                 self.endpoints.strike(selection, fault, self.world.elapsed() + down)
             }
-            SimulatedFault::OtherSigner { key } => drop(self.other_signers.entry(key).or_insert(self.world.elapsed())),
+            SimulatedFault::OtherSigner { key } => {
+                self.endpoints.other_signers.lock().entry(key).or_insert(self.world.elapsed());
+            }
             SimulatedFault::Command(command) => self.send_command(command),
         }
     }

@@ -9,7 +9,7 @@ pub struct ServiceEnvelope {
     /// cluster that it was made for.
     pub cluster: [u8; 16],
     pub service: u8,
-    /// The message, as encoded by [`crate::Service::encode`].
+    /// The message, as encoded by [`crate::Message`].
     pub message: Bytes,
 }
 

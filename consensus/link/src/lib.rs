@@ -2,19 +2,17 @@
 //! without interpreting those bytes.
 //!
 //! [`certificates`] creates the cluster's CA, a certificate for each replica, and the [`ClusterFile`] that lists the replicas.
-//! The signing log sends its own frames. Any other crate declares a [`Service`] with a number and a version, so a new message
-//! changes only that service's version. `ollin-consensus` decides who is currently a member.
+//! The signing log sends its own frames. Any other crate declares a [`Service`] with a [`ServiceId`] and two types of
+//! [`Message`], so a new message changes only that service's version. `ollin-consensus` decides who is currently a member.
 //!
 //! A service's request travels as follows:
 //!
-//! 1. The sending crate encodes it with [`Service::encode`]. `ollin-consensus` wraps it in a [`ServiceEnvelope`] and addresses it
-//!    to a [`Member`] as a [`WireRequest`].
+//! 1. `ollin-consensus` encodes it, wraps it in a [`ServiceEnvelope`] and addresses it to a [`Member`] as a [`WireRequest`].
 //! 2. A [`Wire`] carries it to that member. The real implementation is [`TlsWire`], which uses HTTP/2 over mutual TLS with one
 //!    connection for each [`Lane`]. It accepts only the member's pinned certificate (safety rule R24).
 //! 3. The receiver's wire checks with its [`Handler`] that the sender's certificate is a member's, and only then reads the body
 //!    and passes it to the handler.
-//! 4. The handler calls [`Services::deliver`], which checks the service's [`Audience`] and queues the message as a
-//!    [`ServiceRequest`].
+//! 4. The handler calls [`Services::deliver`], which checks that the sender may ask, and queues the message in an [`Inbox`].
 //! 5. The receiving crate replies to the [`ServiceRequest`], and the reply returns as the result of [`Wire::carry`].
 //!
 //! A frame of the signing log takes steps 2 and 3 too, and is then served by [`Handler::answer`].
@@ -27,8 +25,10 @@ mod envelope;
 #[cfg(test)]
 mod fuzz;
 mod member;
+mod message;
 mod pem_file;
 mod service;
+mod service_id;
 mod tls;
 mod tls_wire;
 mod wire;
@@ -36,8 +36,10 @@ mod wire;
 pub use cluster_file::{ClusterFile, ClusterFileError, ReplicaAddress};
 pub use envelope::ServiceEnvelope;
 pub use member::{Member, MemberKind, is_address};
+pub use message::{Encoded, Message, Versioned};
 pub use pem_file::read_certificates;
-pub use service::{Audience, Service, ServiceRequest, Services};
+pub use service::{Inbox, Reply, Service, ServiceRequest, Services};
+pub use service_id::ServiceId;
 pub use tls::{Fingerprint, TlsError, TlsIdentity, server_name};
 pub use tls_wire::TlsWire;
 pub use wire::{

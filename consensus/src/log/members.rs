@@ -90,7 +90,8 @@ impl SigningLog {
                             changed = self.execute_member_request(&order) => changed,
                         };
                         if let Err(error) = &changed {
-                            tracing::warn!(%order, %error, "members not changed");
+                            // The command repeats its request while a learner catches up, and reports the last refusal itself.
+                            tracing::debug!(%order, %error, "members not changed");
                         }
                         drop(answer.send(changed));
                     }

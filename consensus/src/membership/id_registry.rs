@@ -130,6 +130,11 @@ impl RaftIdRegistry {
         self.retired.get(&id)
     }
 
+    /// Counts the retired Raft ids with which the cluster was created. Such an id equals its replica's number.
+    pub(crate) fn retired_founders(&self) -> usize {
+        self.retired.iter().filter(|(id, retired)| id.get() == retired.replica.get()).count()
+    }
+
     /// Returns the replicas that have had a Raft id removed from the membership, each with the newest such id.
     pub(crate) fn retired_replicas(&self) -> BTreeMap<ReplicaId, RaftId> {
         self.retired.iter().map(|(id, retired)| (retired.replica, *id)).collect()

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use ollin_link::{Audience, Lane, Service, ServiceRequest};
+use ollin_link::{Service, ServiceId, ServiceRequest};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
@@ -19,9 +19,9 @@ use crate::store::SyncClock;
 use crate::transport::{ServiceLink, TransportClient, TransportState};
 
 /// The service between replicas. A request is the time that its sender needs for a step, and the response is empty.
-const PACE_SERVICE: Service = Service { number: 24, version: 1, audience: Audience::Members, queue: 16 };
+const PACE_SERVICE: Service<Duration, ()> = Service::new(ServiceId::Pace);
 /// The same service for the time that the sender needs at present. Both reports are sent together.
-const PRESENT_PACE_SERVICE: Service = Service { number: 28, version: 1, audience: Audience::Members, queue: 16 };
+const PRESENT_PACE_SERVICE: Service<Duration, ()> = Service::new(ServiceId::PresentPace);
 /// The interval between two updates of the pace, and between two reports of a slow replica.
 const UPDATE_INTERVAL: Duration = Duration::from_secs(1);
 /// The time for which a report may be under way. The first ones are sent before the pace has risen.
@@ -102,19 +102,13 @@ impl PaceKeeper {
 pub(crate) async fn keep_pace(shared: TransportState, client: TransportClient, sync_clock: SyncClock, stop: CancellationToken) {
     let (pace, mut requests) = (&shared.pace, shared.services.open(PACE_SERVICE));
     let mut present_requests = shared.services.open(PRESENT_PACE_SERVICE);
-    let links = &[PACE_SERVICE, PRESENT_PACE_SERVICE].map(|service| ServiceLink {
-        service,
-        shared: shared.clone(),
-        client: client.clone(),
-    });
-    let receive =
-        |service: Service, ServiceRequest { from, bytes, reply }, note: fn(&mut PaceEstimate, RaftId, Duration, Instant)| {
-            if let Some((member, step)) = shared.id(from).zip(service.decode(&bytes)) {
-                note(&mut pace.estimate.lock(), member, step, runtime::now());
-                // An error only means that the other replica has stopped waiting.
-                drop(reply.send(service.encode(&())));
-            }
-        };
+    let links = &[PACE_SERVICE, PRESENT_PACE_SERVICE].map(|service| ServiceLink::new(service, &shared, &client));
+    let receive = |request: ServiceRequest<Duration, ()>, note: fn(&mut PaceEstimate, RaftId, Duration, Instant)| {
+        if let Some(member) = shared.id(request.from) {
+            note(&mut pace.estimate.lock(), member, request.message, runtime::now());
+            request.reply.send(&());
+        }
+    };
     let mut reports = FuturesUnordered::new();
     let mut next_update: Instant = runtime::now() + UPDATE_INTERVAL;
     let mut reported = Steps::default();
@@ -127,8 +121,8 @@ pub(crate) async fn keep_pace(shared: TransportState, client: TransportClient, s
                 next_update = runtime::now() + UPDATE_INTERVAL;
                 reported = Steps::default();
             }
-            Some(request) = requests.recv() => receive(PACE_SERVICE, request, PaceEstimate::note_report),
-            Some(request) = present_requests.recv() => receive(PRESENT_PACE_SERVICE, request, PaceEstimate::note_present_report),
+            request = requests.next() => receive(request, PaceEstimate::note_report),
+            request = present_requests.next() => receive(request, PaceEstimate::note_present_report),
             () = pace.outdated.notified() => {}
             Some(()) = reports.next() => continue,
         }
@@ -137,11 +131,9 @@ pub(crate) async fn keep_pace(shared: TransportState, client: TransportClient, s
             |steps: &Steps| steps.usual > reported.usual * 3 / 2 || steps.present > (reported.present * 3 / 2).max(QUICK_STEP);
         if let Some(steps) = pace.update(&shared, &sync_clock).filter(has_grown) {
             reported = steps;
-            for member in shared.members().into_values().map(|member| member.name).filter(|name| *name != shared.me.name) {
-                reports.extend(links.iter().zip([steps.usual, steps.present]).map(|(link, step)| async move {
-                    link.ask_on(Some(Lane::Heartbeat), member, &link.service.encode(&step), REPORT_TIMEOUT).await;
-                }));
-            }
+            reports.extend(links.iter().zip([steps.usual, steps.present]).map(|(link, step)| async move {
+                link.ask_all(link.members(), &step, REPORT_TIMEOUT).await;
+            }));
         }
     }
 }

@@ -17,16 +17,25 @@ impl HaltSwitch {
 
     /// Halts the replica permanently, and logs `reason` unless the replica was already halted.
     pub(crate) fn halt(&self, reason: String) {
-        let first = self.reason.send_if_modified(|current| {
-            let first = current.is_none();
-            if first {
-                *current = Some(reason.clone());
-            }
-            first
-        });
-        if first {
+        if self.set(&reason) {
             tracing::error!(reason, "replica halted: it grants nothing from here on");
         }
+    }
+
+    /// Halts the replica because an operator has removed it, which is no error.
+    pub(crate) fn halt_as_removed(&self, reason: &str) {
+        if self.set(reason) {
+            tracing::info!(reason, "this replica is no member any more, and grants nothing from here on");
+        }
+    }
+
+    /// Keeps `reason`, and returns true, unless the replica has halted already.
+    fn set(&self, reason: &str) -> bool {
+        self.reason.send_if_modified(|current| {
+            let first = current.is_none();
+            current.get_or_insert_with(|| reason.to_owned());
+            first
+        })
     }
 
     /// Halts the replica because its local anchor file can be neither updated nor removed.

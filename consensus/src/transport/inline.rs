@@ -5,13 +5,14 @@
 use std::fmt;
 
 use bytes::Bytes;
+use ollin_link::ServiceId;
 use serde::de::{SeqAccess, Visitor};
 use serde::ser::SerializeTuple;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-pub(super) const REPORTS: u8 = 2;
-pub(super) const ASKS: u8 = 3;
-pub(super) const DRAFTS: u8 = 4;
+pub(super) const REPORTS: u8 = ServiceId::HealthReports as u8;
+pub(super) const ASKS: u8 = ServiceId::LeaderChanges as u8;
+pub(super) const DRAFTS: u8 = ServiceId::Drafts as u8;
 const VERSION: u8 = 1;
 
 /// A fitness report, operator request or draft that is embedded directly in a frame, as release 0.9.0 sends it. It

@@ -141,7 +141,9 @@ impl TransportState {
             },
         );
         let add = if later.is_some() { "" } else { ", then `ollin cluster add` on a member" };
-        self.halt.halt(format!("{what}, stop it and discard this store: `ollin cluster discard` here{add}, then start it"));
+        self.halt.halt_as_removed(&format!(
+            "{what}, stop it and discard this store: `ollin cluster discard` here{add}, then start it"
+        ));
     }
 
     /// Sets the members and voters from the log's membership, which replaces the list in `cluster.json`.

@@ -7,11 +7,12 @@ use std::time::Duration;
 use anyhow::Context;
 use metrics_exporter_prometheus::PrometheusHandle;
 use ollin_config::NodeConfig;
+use ollin_judgement::Facts;
 use ollin_l1::{L1, RelatedContracts};
 use ollin_rpc::{AdminKey, AdminViews, NodeDescription, P2pView, ReaderKeys, Views, serve_admin, serve_public};
 use ollin_schema::AdminCommand;
 use ollin_schema::view::{AdminConfig, L1ContractAddresses, NodeInfo, ProtocolContractAddresses, VersionHeaders};
-use ollin_status::{Feeds, P2pStatusView, unready_because};
+use ollin_status::{Feeds, P2pStatusView};
 use ollin_telemetry::metric;
 use ollin_votes::Votes;
 use tokio::net::TcpListener;
@@ -74,7 +75,9 @@ impl HttpPorts {
             chain,
             p2p: peering.map(|peering| Arc::new(peering) as Arc<dyn P2pView>),
             ready: feeds.ready,
-            unready_because: Arc::new(move || unready_because(&status.borrow())),
+            unready_because: Arc::new(move || {
+                Facts::of(&status.borrow()).unready_because().into_iter().map(str::to_owned).collect()
+            }),
             metrics: Arc::new(move || {
                 process.collect();
                 ollin_telemetry::collect_metrics();

@@ -30,7 +30,7 @@ impl SimulatedCluster {
     pub(in crate::simulation) fn send_command(&self, command: OperatorCommand) {
         let replicas = self.signing_replicas.clone();
         let in_use_since = match command {
-            OperatorCommand::AddKey(key) => self.other_signers.get(&key).copied(),
+            OperatorCommand::AddKey(key) => self.endpoints.other_signers.lock().get(&key).copied(),
             OperatorCommand::AddRollup(_) | OperatorCommand::ReleaseKey(_) => None,
         };
         drop(self.world.spawn_in(ProcessId::default(), async move {

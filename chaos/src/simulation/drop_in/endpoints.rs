@@ -1,9 +1,10 @@
 //! The three L1 endpoints of each simulated host, which fail, lag or run ahead.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use alloy_primitives::Address;
 use futures::future::BoxFuture;
 use ollin_clock::TimeSources;
 use ollin_l1::HeadTime;
@@ -11,6 +12,7 @@ use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::Slot;
 use parking_lot::Mutex;
 
+use super::other_signer::first_checkpoint_time;
 use super::rollup::START;
 use crate::simulation::host::HostClock;
 use crate::simulation::network::world;
@@ -47,6 +49,8 @@ pub(in crate::simulation) struct SimulatedEndpoints {
     faults: Arc<Mutex<Vec<(EndpointSelection, EndpointFault, Duration)>>>,
     /// The slots of the first rollup whose builder has landed nothing.
     lost_slots: Arc<Mutex<BTreeSet<Slot>>>,
+    /// The keys that another signer uses, each with the time of the run at which it began.
+    pub(in crate::simulation) other_signers: Arc<Mutex<BTreeMap<Address, Duration>>>,
 }
 
 /// The Unix times up to which an endpoint has L1's blocks and their logs.
@@ -105,7 +109,14 @@ impl HostTimeSources {
         is_read.then(|| !self.endpoints.lost_slots.lock().contains(&slot))
     }
 
-    fn view(&self, position: usize) -> Option<EndpointView> {
+    /// Returns each other signer that the first endpoint shows, with the Unix time of its first checkpoint.
+    pub(super) fn shown_other_signers(&self) -> Vec<(Address, u64)> {
+        let signers = self.endpoints.other_signers.lock().clone().into_iter();
+        let first = signers.map(|(key, since)| (key, first_checkpoint_time(self.schedule, since)));
+        first.filter(|(_, time)| self.first_view().is_some_and(|view| view.logs_until >= *time)).collect()
+    }
+
+    pub(super) fn view(&self, position: usize) -> Option<EndpointView> {
         let now = (START + world().elapsed()).as_secs();
         let (head, logs_until) = match self.endpoints.fault(self.host, position) {
             None => (now, now),

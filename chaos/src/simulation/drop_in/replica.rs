@@ -76,6 +76,7 @@ impl SigningReplicas {
         self.running.lock().insert(replica.site.host, replica.clone());
         drop(world().spawn(replica.horizon.clone().run(CancellationToken::new())));
         drop(world().spawn(replica.clone().record_lag()));
+        drop(world().spawn(replica.clone().watch_other_signers()));
         replica.set_up().await;
     }
 

@@ -3,6 +3,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use alloy_primitives::Address;
 use ollin_guard::DutyKind;
 
 use super::builder::{FAILING_BUILDER, HEALTHY_BUILDER};
@@ -228,6 +229,42 @@ fn every_rollup_with_named_signatures_signs_after_a_restore_and_a_release() {
             events.any(|told| told.at.as_secs() >= 20 && is_of_new_key(&told.event)),
             "the new key does not sign on {wanted}"
         );
+    }
+}
+
+/// Returns the stopped keys of each host at the end, with the number of provisional stops among them.
+fn final_stops(story: &SimulationTrace) -> Vec<(Vec<Address>, usize)> {
+    let stops_of = |wanted| {
+        story.events.iter().rev().find_map(|told| {
+            let SimulationEvent::StopsProposals { host, keys, provisional } = &told.event else { return None };
+            (*host == wanted).then(|| (keys.clone(), *provisional))
+        })
+    };
+    founding_hosts().map(|host| stops_of(host).unwrap_or_default()).collect()
+}
+
+#[test]
+fn another_signer_stops_its_key_although_the_leader_dies_and_first_provisionally_while_only_one_endpoint_answers() {
+    let spares_down = (8, endpoints(None, ENDPOINT_COUNT - 1, EndpointFault::Down, 14));
+    for story in play([spares_down, (10, SimulatedFault::OtherSigner { key: LEAVING_KEY }), (12, kill(HostId(1)))]) {
+        let is_provisional = |told: &TimedEvent| matches!(told.event, SimulationEvent::StopsProposals { provisional: 1, .. });
+        assert!(story.events.iter().any(is_provisional), "the key is not stopped while two endpoints are down");
+        assert_eq!(final_stops(&story), vec![(vec![LEAVING_KEY], 0); 3]);
+    }
+}
+
+#[test]
+fn one_host_alone_stops_no_key_and_the_others_opinions_follow_their_deaths() {
+    let blind = [HostId(1), HostId(2)].map(|host| (8, endpoints(Some(host), ENDPOINT_COUNT, EndpointFault::LogsLag(60), 600)));
+    let death = (12, SimulatedFault::Kill { host: HostId(2), down: Duration::from_secs(8) });
+    for story in play(blind.into_iter().chain([(10, SimulatedFault::OtherSigner { key: LEAVING_KEY }), death])) {
+        let until_healed = || story.events.iter().take_while(|told| told.event != SimulationEvent::Healed);
+        assert!(!until_healed().any(|told| matches!(told.event, SimulationEvent::StopsProposals { .. })));
+        let heard = |told: &TimedEvent| {
+            let SimulationEvent::HearsOpinions { host: FOLLOWER, can_sign } = &told.event else { return None };
+            (told.at.as_secs() >= 12).then_some(can_sign.len())
+        };
+        assert_eq!(Vec::from_iter(story.events.iter().filter_map(heard)), [1, 2]);
     }
 }
 

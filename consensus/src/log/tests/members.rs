@@ -14,6 +14,7 @@ use crate::primitives::checksummed;
 use crate::primitives::incarnation::RaftId;
 use crate::transport::admission::CertificateReport;
 use crate::transport::{FrameRefusal, FrameRequest, TransportCallError};
+use ollin_link::{Encoded, ServiceId};
 
 const WAIT_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(30);
 
@@ -308,16 +309,15 @@ async fn a_link_service_for_full_members_refuses_witnesses_and_oversized_request
     let witness = cluster.add(4, MemberKind::Witness).await;
     let leader = cluster.leader().await;
     let full = cluster.logs().into_iter().find(|log| ![leader.replica(), name(4)].contains(&log.replica())).unwrap();
-    let service = Service { number: 99, version: 1, audience: ollin_link::Audience::FullMembers, queue: 1 };
-    let ask = async |from: &SigningLog, bytes: &[u8]| from.link(service).0.ask(leader.replica(), bytes, SECOND * 30).await.ok();
+    let service = Service::<Encoded, Encoded>::new(ServiceId::Pool);
+    let ask = async |from: &SigningLog, bytes: &[u8]| {
+        let request = Encoded(bytes.to_vec().into());
+        from.link(service).0.ask(leader.replica(), &request, SECOND * 30).await.ok()
+    };
     assert_eq!(ask(&full, b"body").await, None, "nobody serves it yet");
-    let (link, mut questions) = leader.link(service);
-    tokio::spawn(async move {
-        while let Some(question) = questions.recv().await {
-            drop(question.reply.send(question.bytes));
-        }
-    });
-    assert_eq!(ask(&full, b"body").await, Some("body".into()));
+    let (link, inbox) = leader.link(service);
+    tokio::spawn(inbox.serve(|_, request| Some(request)));
+    assert_eq!(ask(&full, b"body").await, Some(Encoded("body".into())));
     assert_eq!(ask(&full, &vec![0; MAX_ENVELOPE_BYTES]).await, None);
     assert_eq!(ask(&witness, b"body").await, None);
     assert!(!link.replicas().contains(&name(4)));
@@ -331,19 +331,17 @@ async fn the_services_2_to_4_are_asked_in_envelopes_and_still_answer_the_frames_
     let leader = cluster.leader().await;
     let follower = cluster.logs().into_iter().find(|log| log.replica() != leader.replica()).unwrap();
     // Each service's number, and the first byte of its request and its response inside a frame.
-    for (number, request, response) in [(2, 7, 7), (3, 8, 8), (4, 16, 15)] {
-        let service = Service { number, version: 1, audience: ollin_link::Audience::FullMembers, queue: 1 };
+    for (id, request, response) in
+        [(ServiceId::HealthReports, 7, 7), (ServiceId::LeaderChanges, 8, 8), (ServiceId::Drafts, 16, 15)]
+    {
+        let service = Service::<Encoded, Encoded>::new(id);
         let (link, _) = follower.link(service);
-        assert_matches!(link.ask(leader.replica(), &[1, 200], WAIT_TIMEOUT).await, Err(LinkError::NotServing));
-        let (_, mut questions) = leader.link(service);
-        tokio::spawn(async move {
-            while let Some(question) = questions.recv().await {
-                let is_from_frame = question.bytes == [1, 0, 200][..];
-                // A frame could not carry a response of version 2.
-                drop(question.reply.send(if is_from_frame { question.bytes } else { vec![2].into() }));
-            }
-        });
-        assert_eq!(link.ask(leader.replica(), &[1, 200], WAIT_TIMEOUT).await.unwrap(), [2][..]);
+        let message = Encoded(vec![1, 200].into());
+        assert_matches!(link.ask(leader.replica(), &message, WAIT_TIMEOUT).await, Err(LinkError::NotServing));
+        // A frame could not carry a response of version 2.
+        let answer = |_, request: Encoded| Some(if request.0 == [1, 0, 200][..] { request } else { Encoded(vec![2].into()) });
+        tokio::spawn(leader.link(service).1.serve(answer));
+        assert_eq!(link.ask(leader.replica(), &message, WAIT_TIMEOUT).await.unwrap().0, [2][..]);
 
         let inline = checksummed::from_bytes(&[request, 0, 200]).unwrap();
         let answer = follower.inner.client.call(RaftId::new(leader.replica().get()), Lane::Heartbeat, inline, WAIT_TIMEOUT).await;

@@ -14,7 +14,7 @@ use crate::CopyLimits;
 use crate::error::{CopyError, blocking};
 use crate::folders::SOURCE_FILE;
 use crate::message::{CopyRequest, CopyResponse, checksum};
-use crate::pace::Pace;
+use crate::rate_limit::RateLimit;
 
 /// The connection to the replica whose archive is copied.
 pub(crate) trait SourceLink {
@@ -27,7 +27,7 @@ pub(crate) struct Download<'a, L, P> {
     link: &'a L,
     folder: &'a Path,
     limits: CopyLimits,
-    pace: Pace,
+    rate_limit: RateLimit,
     /// The function that receives the stored and the total bytes after each piece.
     progress: P,
     stored_bytes: u64,
@@ -36,7 +36,15 @@ pub(crate) struct Download<'a, L, P> {
 
 impl<'a, L: SourceLink, P: FnMut(u64, u64)> Download<'a, L, P> {
     pub(crate) fn new(link: &'a L, folder: &'a Path, limits: CopyLimits, progress: P) -> Self {
-        Self { link, folder, limits, pace: Pace::new(limits.bytes_per_second), progress, stored_bytes: 0, total_bytes: 0 }
+        Self {
+            link,
+            folder,
+            limits,
+            rate_limit: RateLimit::new(limits.bytes_per_second),
+            progress,
+            stored_bytes: 0,
+            total_bytes: 0,
+        }
     }
 
     /// Downloads a new snapshot. The folder is then an archive that RocksDB can open.
@@ -92,7 +100,7 @@ impl<'a, L: SourceLink, P: FnMut(u64, u64)> Download<'a, L, P> {
         let mut offset = part.metadata().await?.len();
         let mut synced = offset;
         while offset < size {
-            let length = (size - offset).min(self.pace.piece_bytes());
+            let length = (size - offset).min(self.rate_limit.piece_bytes());
             let CopyResponse::Piece(piece) = self.link.ask(CopyRequest::Read { file, offset, length }).await? else {
                 return Err(unexpected_response());
             };
@@ -109,7 +117,7 @@ impl<'a, L: SourceLink, P: FnMut(u64, u64)> Download<'a, L, P> {
                 synced = offset;
             }
             (self.progress)(self.stored_bytes, self.total_bytes);
-            self.pace.wait_after(received).await;
+            self.rate_limit.wait_after(received).await;
         }
         Ok(part.sync_all().await?)
     }

@@ -22,7 +22,7 @@ mod folders;
 mod fuzz;
 mod message;
 mod need;
-mod pace;
+mod rate_limit;
 mod receiver;
 mod selection;
 mod source;
@@ -31,7 +31,7 @@ mod status;
 use ollin_archiver::DiskReserve;
 
 pub use folders::install_checked_copy;
-pub use message::ARCHIVE_COPY;
+pub use message::{ARCHIVE_COPY, CopyRequest};
 pub use receiver::CopyReceiver;
 pub use source::CopySource;
 pub use status::{CopyStatus, CopyStep, RunningCopy};

@@ -6,6 +6,7 @@ use futures::future::join_all;
 use ollin_archiver::{ArchiverHandle, Progress, ProgressMeter, check_copy};
 use ollin_consensus::{ServiceLink, SigningLog};
 use ollin_l1::L1;
+use ollin_link::Encoded;
 use ollin_protocol::units::ReplicaId;
 use tokio::sync::watch;
 
@@ -13,7 +14,7 @@ use crate::CopyLimits;
 use crate::download::{Download, SourceLink};
 use crate::error::{CopyError, blocking};
 use crate::folders::CopyFolders;
-use crate::message::{ARCHIVE_COPY, CopyRequest, CopyResponse};
+use crate::message::{CopyRequest, CopyResponse};
 use crate::need::{Need, NeedDetector};
 use crate::selection::{Choice, SourceSelection, UnfinishedCopy};
 use crate::status::{CopyStatus, CopyStep, RunningCopy};
@@ -30,7 +31,7 @@ const MAX_REASON_CHARS: usize = 400;
 /// The task that copies another replica's archive when this replica needs it.
 pub struct CopyReceiver {
     log: SigningLog,
-    link: ServiceLink,
+    link: ServiceLink<CopyRequest, Encoded>,
     archiver: ArchiverHandle,
     l1: L1,
     limits: CopyLimits,
@@ -40,8 +41,13 @@ pub struct CopyReceiver {
 }
 
 impl CopyReceiver {
-    /// Creates the task. `link` must belong to the service [`ARCHIVE_COPY`].
-    pub fn new(log: SigningLog, link: ServiceLink, (archiver, l1): (ArchiverHandle, L1), limits: CopyLimits) -> Self {
+    /// Creates the task.
+    pub fn new(
+        log: SigningLog,
+        link: ServiceLink<CopyRequest, Encoded>,
+        (archiver, l1): (ArchiverHandle, L1),
+        limits: CopyLimits,
+    ) -> Self {
         let (folders, status) = (CopyFolders::of(archiver.directory()), watch::Sender::default());
         Self { log, link, archiver, l1, limits, folders, status, selection: SourceSelection::default() }
     }
@@ -129,7 +135,7 @@ impl CopyReceiver {
             let (copy, archive) = (self.folders.checked.display(), self.folders.archive.display());
             return Err(format!("a checked copy could not be put in place: stop the replica, and replace {archive} with {copy}"));
         }
-        let (mut replicas, leader) = (self.link.replicas(), self.log.view().leader);
+        let (mut replicas, leader) = (Vec::from_iter(self.link.replicas()), self.log.view().leader);
         replicas.sort_by_key(|replica| Some(*replica) == leader);
         let (mut usable, mut reasons) = (Vec::new(), Vec::new());
         for (replica, verdict) in replicas.iter().zip(join_all(replicas.iter().map(|replica| self.examine(*replica, need))).await)
@@ -209,16 +215,16 @@ impl CopyReceiver {
 
 /// The link to one replica's [`crate::CopySource`].
 struct ReplicaLink<'a> {
-    link: &'a ServiceLink,
+    link: &'a ServiceLink<CopyRequest, Encoded>,
     source: ReplicaId,
 }
 
 impl SourceLink for ReplicaLink<'_> {
     async fn ask(&self, request: CopyRequest) -> Result<CopyResponse, CopyError> {
-        let bytes = self.link.ask(self.source, &ARCHIVE_COPY.encode(&request), REQUEST_TIMEOUT).await.map_err(|error| {
+        let bytes = self.link.ask(self.source, &request, REQUEST_TIMEOUT).await.map_err(|error| {
             CopyError::Interrupted(format!("it is down, is starting, or runs a release that cannot send its archive ({error})"))
         })?;
-        match CopyResponse::decode(&bytes) {
+        match CopyResponse::decode(&bytes.0) {
             Some(CopyResponse::Unavailable(reason)) => Err(CopyError::Interrupted(
                 reason.chars().filter(|character| !character.is_control()).take(MAX_REASON_CHARS).collect(),
             )),

@@ -7,16 +7,15 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use ollin_archiver::{ArchiveFile, ArchiverHandle, SnapshotRequest, format_bytes};
-use ollin_link::ServiceRequest;
+use ollin_link::{Encoded, Inbox, Message, ServiceRequest};
 use ollin_protocol::units::ReplicaId;
-use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 
 use crate::CopyLimits;
 use crate::error::blocking;
 use crate::folders::remove_folder;
-use crate::message::{ARCHIVE_COPY, CopyRequest, CopyResponse, checksum};
-use crate::pace::Pace;
+use crate::message::{CopyRequest, CopyResponse, checksum};
+use crate::rate_limit::RateLimit;
 
 /// The time without a request after which a receiver's snapshot is deleted. A snapshot keeps tables on the disk that the archive
 /// itself no longer needs.
@@ -31,24 +30,22 @@ const SNAPSHOTS_FOLDER: &str = "snapshots";
 pub struct CopySource {
     archiver: ArchiverHandle,
     limits: CopyLimits,
-    pace: Pace,
+    rate_limit: RateLimit,
     /// The replicas that have a snapshot, each with the time of its last request.
     receivers: BTreeMap<ReplicaId, Instant>,
 }
 
 impl CopySource {
     pub fn new(archiver: ArchiverHandle, limits: CopyLimits) -> Self {
-        Self { archiver, limits, pace: Pace::new(limits.bytes_per_second), receivers: BTreeMap::new() }
+        Self { archiver, limits, rate_limit: RateLimit::new(limits.bytes_per_second), receivers: BTreeMap::new() }
     }
 
     /// Deletes the snapshots of an earlier process, and then serves `requests` until the future is dropped.
-    pub async fn run(mut self, mut requests: mpsc::Receiver<ServiceRequest>) {
+    pub async fn run(mut self, mut requests: Inbox<CopyRequest, Encoded>) {
         remove(self.archiver.directory().join(SNAPSHOTS_FOLDER)).await;
         loop {
-            match timeout(SNAPSHOT_IDLE_TIMEOUT / 4, requests.recv()).await {
-                Ok(Some(request)) => self.serve(request).await,
-                Ok(None) => std::future::pending::<()>().await,
-                Err(_) => {}
+            if let Ok(request) = timeout(SNAPSHOT_IDLE_TIMEOUT / 4, requests.next()).await {
+                self.serve(request).await;
             }
             let idle: Vec<_> = self.receivers.extract_if(.., |_, asked| asked.elapsed() >= SNAPSHOT_IDLE_TIMEOUT).collect();
             for (receiver, _) in idle {
@@ -57,12 +54,11 @@ impl CopySource {
         }
     }
 
-    async fn serve(&mut self, ServiceRequest { from, bytes, reply }: ServiceRequest) {
-        let Some(request) = ARCHIVE_COPY.decode(&bytes) else { return };
-        let response = self.answer(from, request).await.unwrap_or_else(|error| CopyResponse::Unavailable(error.to_string()));
-        drop(reply.send(ARCHIVE_COPY.encode(&response)));
+    async fn serve(&mut self, ServiceRequest { from, message, reply }: ServiceRequest<CopyRequest, Encoded>) {
+        let response = self.answer(from, message).await.unwrap_or_else(|error| CopyResponse::Unavailable(error.to_string()));
+        reply.send(&Encoded(response.to_message()));
         if let CopyResponse::Piece(piece) = response {
-            self.pace.wait_after(piece.len() as u64).await;
+            self.rate_limit.wait_after(piece.len() as u64).await;
         }
     }
 
@@ -73,7 +69,7 @@ impl CopySource {
             CopyRequest::Begin => self.begin(from).await,
             CopyRequest::Read { file, offset, length } => {
                 self.renew(from).await?;
-                let length = length.min(self.pace.piece_bytes());
+                let length = length.min(self.rate_limit.piece_bytes());
                 blocking(move || read_piece(&snapshot, file, offset, length)).await
             }
             CopyRequest::Checksum(file) => {

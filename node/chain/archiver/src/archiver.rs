@@ -106,13 +106,6 @@ impl Archiver {
         })
     }
 
-    /// Sets the interval between polls of L1. The default is 500 ms, or 200 ms if L1 makes a block every one or two seconds.
-    #[must_use]
-    pub fn with_poll_interval(mut self, interval: Duration) -> Self {
-        self.poll_interval = interval;
-        self
-    }
-
     /// Sets the disk space that the archiver leaves free.
     #[must_use]
     pub fn with_disk_reserve(mut self, reserve: DiskReserve) -> Self {

@@ -11,13 +11,12 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use futures::future::join_all;
 use ollin_consensus::{MemberView, ServiceLink, SetupPhase, SigningLog, SlotDoubt, runtime};
-use ollin_link::{Audience, Service, ServiceRequest};
+use ollin_link::{Service, ServiceId};
 use ollin_planted::{Fault, planted};
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::{ReplicaId, Slot};
-use tokio::sync::{Notify, mpsc};
+use tokio::sync::Notify;
 
 use crate::comparison::IsQuorum;
 use crate::horizon::HorizonUpdater;
@@ -25,7 +24,7 @@ use crate::lagging_limit::max_limit_age;
 
 /// The service between replicas. A request is empty. The response is the wall clock, and whether that clock has jumped.
 /// Witnesses take part, because they count toward a quorum.
-const JUMPS: Service = Service { number: 22, version: 1, audience: Audience::Members, queue: 16 };
+const JUMPS: Service<(), (Duration, bool)> = Service::new(ServiceId::ClockJumps);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// The interval at which a replica without L1 compares its wall clock with its uptime.
@@ -99,7 +98,7 @@ pub(crate) async fn exchange_jumps(horizon: &HorizonUpdater, has_jumped: &Notify
         let wall = horizon.sources.wall_clock();
         Some((wall, horizon.log.clock_jump_age(wall, slot_length(horizon)).is_some()))
     };
-    tokio::join!(ask(horizon, &link, has_jumped), answer(read, requests)).0
+    tokio::join!(ask(horizon, &link, has_jumped), requests.serve(|_, ()| read())).0
 }
 
 /// Tells the other replicas of this host's clock jumps, forever. A replica without a [`HorizonUpdater`] runs this instead, such as a
@@ -129,20 +128,10 @@ pub async fn report_clock_jumps(log: SigningLog) -> ! {
             runtime::sleep(POLL_INTERVAL).await;
         }
     };
-    tokio::join!(poll, answer(read, requests)).0
+    tokio::join!(poll, requests.serve(|_, ()| read())).0
 }
 
-/// Answers each request with what `read` returns, which is the wall clock and whether that clock has jumped.
-async fn answer(read: impl Fn() -> Option<(Duration, bool)>, mut requests: mpsc::Receiver<ServiceRequest>) {
-    while let Some(ServiceRequest { reply, .. }) = requests.recv().await {
-        if let Some(response) = read() {
-            // An error only means that the other replica has stopped waiting.
-            drop(reply.send(JUMPS.encode(&response)));
-        }
-    }
-}
-
-async fn ask(horizon: &HorizonUpdater, link: &ServiceLink, has_jumped: &Notify) -> ! {
+async fn ask(horizon: &HorizonUpdater, link: &ServiceLink<(), (Duration, bool)>, has_jumped: &Notify) -> ! {
     let log = &horizon.log;
     loop {
         has_jumped.notified().await;
@@ -162,16 +151,12 @@ async fn ask(horizon: &HorizonUpdater, link: &ServiceLink, has_jumped: &Notify) 
     }
 }
 
-async fn ask_others(log: &SigningLog, link: &ServiceLink) -> Vec<ClockReport> {
+async fn ask_others(log: &SigningLog, link: &ServiceLink<(), (Duration, bool)>) -> Vec<ClockReport> {
     let may_answer = |member: &MemberView| member.last_answer.is_none_or(|ago| ago < MemberView::SILENCE_TIMEOUT);
     let others = log.leadership().members().into_iter().filter(|member| member.id != log.replica() && may_answer(member));
-    join_all(others.map(|member| ask_one(link, member.id))).await.into_iter().flatten().collect()
-}
-
-async fn ask_one(link: &ServiceLink, replica: ReplicaId) -> Option<ClockReport> {
     let sent = runtime::now();
-    let (wall, has_jumped) = JUMPS.decode(&link.ask(replica, &JUMPS.encode(&()), RESPONSE_TIMEOUT).await.ok()?)?;
-    Some(ClockReport { replica, wall, has_jumped, sent })
+    let responses = link.ask_all(others.map(|member| member.id).collect(), &(), RESPONSE_TIMEOUT).await;
+    responses.into_iter().map(|(replica, (wall, has_jumped))| ClockReport { replica, wall, has_jumped, sent }).collect()
 }
 
 /// Judges the jump of the replica `own`, whose wall clock now shows `wall`.
@@ -203,6 +188,7 @@ mod tests {
     use std::num::NonZeroU64;
     use std::path::Path;
 
+    use futures::future::join_all;
     use ollin_consensus::certificates::{self, NewReplica};
     use ollin_consensus::{Binding, ConsensusConfig, RecoveryStatus, RollupParameters};
 

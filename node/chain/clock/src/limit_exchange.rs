@@ -10,13 +10,12 @@ use std::time::{Duration, Instant};
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use ollin_consensus::{RecentLimit, ServiceLink, SigningLog, runtime};
-use ollin_link::ServiceRequest;
+use ollin_consensus::{RecentLimit, ServiceLink, SigningLog, Timed, runtime};
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::ReplicaId;
-use tokio::sync::{Notify, mpsc};
+use tokio::sync::Notify;
 
-use self::message::LIMITS;
+use self::message::{LIMITS, LimitAges, LimitList};
 use crate::comparison::{ReportedDuration, corrected_age};
 use crate::horizon::HorizonUpdater;
 use crate::lagging_limit::{max_limit_age, recent_limits};
@@ -48,28 +47,25 @@ struct LimitsResponse {
 /// limit makes the receiver ask.
 pub(crate) async fn exchange_limits(horizon: &HorizonUpdater, schedule: &Schedule) -> ! {
     let ((link, requests), is_behind) = (horizon.log.link(LIMITS), Notify::new());
-    tokio::join!(ask(horizon, schedule, &link, &is_behind), answer(&horizon.log, schedule, requests, &is_behind)).0
+    let answering = requests.serve(|_, request| Some(answer(&horizon.log, schedule, &message::limits_in(request), &is_behind)));
+    tokio::join!(ask(horizon, schedule, &link, &is_behind), answering).0
 }
 
-async fn answer(log: &SigningLog, schedule: &Schedule, mut requests: mpsc::Receiver<ServiceRequest>, is_behind: &Notify) {
-    while let Some(ServiceRequest { bytes, reply, .. }) = requests.recv().await {
-        let Some(of_sender) = message::decode_request(&bytes) else { continue };
-        let mut own = recent_limits(log, schedule);
-        let own_times: BTreeSet<u64> = own.iter().map(|limit| limit.next_block_time).collect();
-        let max_age = max_adopted_age(log, schedule);
-        let not_recent = of_sender.iter().filter(|limit| !own_times.contains(&limit.next_block_time));
-        if not_recent.clone().any(|limit| limit.age <= max_age) {
-            is_behind.notify_one();
-        }
-        // The sender may have been paused while these limits expired here.
-        own.extend(not_recent.flat_map(|limit| log.limits_with_time(limit.next_block_time)));
-        // An error only means that the other replica has stopped waiting.
-        drop(reply.send(message::encode_response(&own)));
+fn answer(log: &SigningLog, schedule: &Schedule, of_sender: &[RecentLimit], is_behind: &Notify) -> LimitList {
+    let mut own = recent_limits(log, schedule);
+    let own_times: BTreeSet<u64> = own.iter().map(|limit| limit.next_block_time).collect();
+    let max_age = max_adopted_age(log, schedule);
+    let not_recent = of_sender.iter().filter(|limit| !own_times.contains(&limit.next_block_time));
+    if not_recent.clone().any(|limit| limit.age <= max_age) {
+        is_behind.notify_one();
     }
+    // The sender may have been paused while these limits expired here.
+    own.extend(not_recent.flat_map(|limit| log.limits_with_time(limit.next_block_time)));
+    LimitList::V2(own)
 }
 
 /// Asks all other replicas in rounds. A replica that is silent delays no round.
-async fn ask(horizon: &HorizonUpdater, schedule: &Schedule, link: &ServiceLink, is_behind: &Notify) -> ! {
+async fn ask(horizon: &HorizonUpdater, schedule: &Schedule, link: &ServiceLink<LimitAges, LimitList>, is_behind: &Notify) -> ! {
     let log = &horizon.log;
     let (mut new_limits, mut role, mut in_flight) = (log.new_limits(), log.role(), FuturesUnordered::new());
     let mut responses = BTreeMap::new();
@@ -100,13 +96,15 @@ async fn ask(horizon: &HorizonUpdater, schedule: &Schedule, link: &ServiceLink, 
 }
 
 /// Asks one replica for its limits, and adopts those that are new.
-async fn ask_one(log: &SigningLog, schedule: &Schedule, link: &ServiceLink, replica: ReplicaId) -> Option<LimitsResponse> {
-    let sent = runtime::now();
-    let response = link.ask(replica, &message::encode_request(&recent_limits(log, schedule)), RESPONSE_TIMEOUT).await.ok();
-    // A timeout does not fire if the response arrives while this process is paused, so the delay is checked again.
-    let limits = message::decode_response(&response.filter(|_| runtime::elapsed(sent) <= RESPONSE_TIMEOUT)?)?;
+async fn ask_one(
+    log: &SigningLog,
+    schedule: &Schedule,
+    link: &ServiceLink<LimitAges, LimitList>,
+    replica: ReplicaId,
+) -> Option<LimitsResponse> {
+    let response = link.ask_within(replica, &message::request_of(&recent_limits(log, schedule)), RESPONSE_TIMEOUT).await;
+    let Ok(Timed { value: LimitList::V2(limits), sent, received }) = response else { return None };
     let max_age = max_adopted_age(log, schedule);
-    let received = runtime::now();
     let aged_at = assumed_moment(sent, received, Duration::from_secs(schedule.slot_duration));
     log.adopt_limits(&Vec::from_iter(limits.iter().copied().filter(|limit| limit.age <= max_age)), aged_at);
     Some(LimitsResponse { replica, limits, sent, received })

@@ -11,7 +11,7 @@ use futures::stream::FuturesUnordered;
 use futures::{Stream, StreamExt, stream};
 use ollin_consensus::{Role, ServiceLink};
 use ollin_execution::{InvalidReasons, MAX_TRANSACTIONS};
-use ollin_link::Service;
+use ollin_link::Encoded;
 use ollin_protocol::header::GasFees;
 use ollin_protocol::tx::{Tx, TxHash};
 use ollin_protocol::units::{ReplicaId, Slot};
@@ -22,7 +22,7 @@ use tokio::time::timeout;
 
 use crate::catch_up::PoolCatchUp;
 use crate::error::{PoolError, PoolRefusal};
-use crate::message::{BodiesResponse, MAX_BODIES_PER_RESPONSE, POOL, PoolRequest, VERIFYING_POOL};
+use crate::message::{BodiesResponse, MAX_BODIES_PER_RESPONSE, PoolRequest, PoolVersion, SentRequest};
 use crate::pool::{AddOutcome, Pool};
 use crate::proof::{VerificationLocks, VerifiedTx};
 use crate::stateless::CheckedTx;
@@ -42,7 +42,7 @@ const ANNOUNCEMENT_QUEUE_CAPACITY: usize = 4096;
 #[derive(Clone)]
 pub struct Mempool {
     pool: Arc<Pool>,
-    pub(crate) link: ServiceLink,
+    pub(crate) link: ServiceLink<SentRequest, Encoded>,
     role: watch::Receiver<Role>,
     failed: mpsc::Sender<Vec<(TxHash, String)>>,
     /// A cache of gas prices, keyed by L1 block hash and target timestamp. The lock is held during the L1 request, so that
@@ -59,7 +59,7 @@ pub struct Mempool {
 impl Mempool {
     pub(crate) fn new(
         pool: Pool,
-        link: ServiceLink,
+        link: ServiceLink<SentRequest, Encoded>,
         role: watch::Receiver<Role>,
         failed: mpsc::Sender<Vec<(TxHash, String)>>,
     ) -> Self {
@@ -234,21 +234,26 @@ impl Mempool {
         let next = move |mut asked: Vec<TxHash>| async move {
             asked.first()?;
             let rest = asked.split_off(asked.len().min(MAX_BODIES_PER_RESPONSE));
-            let (bodies, service): (BodiesResponse, _) =
+            let (bodies, version): (BodiesResponse, _) =
                 self.ask_about_bodies(replica, &PoolRequest::Bodies(asked.clone())).await?;
             let read = move |pool: &Pool| {
                 let read = bodies.into_iter().flatten().filter_map(|bytes| read_body(pool, replica, &bytes));
                 Ok(read.filter(|tx| asked.contains(&tx.hash)).collect::<Vec<_>>())
             };
-            let verify = move |tx: CheckedTx| async move { (tx.hash, self.verify_from_replica(tx, service, source).await) };
+            let verify = move |tx: CheckedTx| async move { (tx.hash, self.verify_from_replica(tx, version, source).await) };
             Some((stream::iter(self.blocking(read).await.ok()?).then(verify), rest))
         };
         stream::unfold(hashes, next).flatten()
     }
 
-    /// Verifies the proof of another replica's transaction, unless the version of `service` shows that the sender has done so.
-    pub(crate) async fn verify_from_replica(&self, tx: CheckedTx, service: Service, source: ProofSource) -> Option<VerifiedTx> {
-        if service == VERIFYING_POOL {
+    /// Verifies the proof of another replica's transaction, unless the `version` shows that the sender has done so.
+    pub(crate) async fn verify_from_replica(
+        &self,
+        tx: CheckedTx,
+        version: PoolVersion,
+        source: ProofSource,
+    ) -> Option<VerifiedTx> {
+        if version == PoolVersion::Verifying {
             return Some(VerifiedTx::by_other_replica(tx));
         }
         if source == ProofSource::Block || self.pool.verifier().is_none() {
@@ -259,29 +264,32 @@ impl Mempool {
     }
 
     /// Returns the versions of the pool service that this replica speaks, the preferred one first.
-    pub(crate) fn services(&self) -> &'static [Service] {
-        if self.pool.verifier().is_some() { &[VERIFYING_POOL, POOL] } else { &[POOL] }
+    pub(crate) fn versions(&self) -> &'static [PoolVersion] {
+        if self.pool.verifier().is_some() { &[PoolVersion::Verifying, PoolVersion::Plain] } else { &[PoolVersion::Plain] }
     }
 
     pub(crate) async fn ask<T: DeserializeOwned>(&self, replica: ReplicaId, request: &PoolRequest) -> Option<T> {
-        self.ask_in(POOL, replica, request).await
+        self.ask_in(PoolVersion::Plain, replica, request).await
     }
 
     /// Sends a request that offers or fetches transactions, and returns the response with the version that the replica spoke.
-    async fn ask_about_bodies<T: DeserializeOwned>(&self, replica: ReplicaId, request: &PoolRequest) -> Option<(T, Service)> {
-        for service in self.services() {
-            if let Some(response) = self.ask_in(*service, replica, request).await {
-                return Some((response, *service));
+    async fn ask_about_bodies<T: DeserializeOwned>(&self, replica: ReplicaId, request: &PoolRequest) -> Option<(T, PoolVersion)> {
+        for version in self.versions() {
+            if let Some(response) = self.ask_in(*version, replica, request).await {
+                return Some((response, *version));
             }
         }
         None
     }
 
-    async fn ask_in<T: DeserializeOwned>(&self, service: Service, replica: ReplicaId, request: &PoolRequest) -> Option<T> {
-        let answer = self.link.ask(replica, &service.encode(request), RESPONSE_TIMEOUT).await;
-        service.decode(
-            &answer.inspect_err(|error| tracing::debug!(%replica, %error, "a pool request to another replica failed")).ok()?,
-        )
+    async fn ask_in<T: DeserializeOwned>(&self, version: PoolVersion, replica: ReplicaId, request: &PoolRequest) -> Option<T> {
+        let request =
+            if version == PoolVersion::Plain { SentRequest::V1(request.clone()) } else { SentRequest::V2(request.clone()) };
+        let answer = self.link.ask(replica, &request, RESPONSE_TIMEOUT).await;
+        answer
+            .inspect_err(|error| tracing::debug!(%replica, %error, "a pool request to another replica failed"))
+            .ok()?
+            .decode(version as u8)
     }
 
     /// Offers a transaction to all other replicas, and returns true if at least one replica accepted it.

@@ -1,14 +1,22 @@
 //! The requests and responses that the pools of two replicas exchange.
 
 use bytes::Bytes;
-use ollin_link::{Audience, Service};
+use ollin_link::{Encoded, Service, ServiceId, Versioned};
 use ollin_protocol::tx::TxHash;
 use serde::{Deserialize, Serialize};
 
-pub(crate) const POOL: Service = Service { number: 1, version: 1, audience: Audience::FullMembers, queue: 64 };
-/// Version 2 of the service has the same messages, but only replicas that verify proofs speak it. A transaction that arrives in this
-/// version therefore needs no second verification.
-pub(crate) const VERIFYING_POOL: Service = Service { version: 2, ..POOL };
+pub(crate) const POOL: Service<SentRequest, Encoded> = Service::new(ServiceId::Pool);
+
+pub(crate) type SentRequest = Versioned<PoolRequest, PoolRequest>;
+
+/// The version of a request and its response. Both have the same messages.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[repr(u8)]
+pub(crate) enum PoolVersion {
+    Plain = 1,
+    /// Only replicas that verify proofs speak it, so a transaction that arrives in it needs no second verification.
+    Verifying = 2,
+}
 
 /// The maximum number of transaction bodies in one response, which limits the response to 4 MiB.
 pub(crate) const MAX_BODIES_PER_RESPONSE: usize = 8;
@@ -36,6 +44,8 @@ pub(crate) type BodiesResponse = [Option<Bytes>; MAX_BODIES_PER_RESPONSE];
 mod tests {
     use ollin_fuzz::Fuzz;
 
+    use ollin_link::Message;
+
     use super::*;
 
     #[test]
@@ -49,14 +59,14 @@ mod tests {
         ];
         let seeds = requests
             .iter()
-            .map(|request| POOL.encode(request))
-            .chain([POOL.encode(&BodiesResponse::default()), POOL.encode(&vec![hash])]);
+            .map(|request| request.to_message())
+            .chain([BodiesResponse::default().to_message(), vec![hash].to_message()]);
         Fuzz::new("pool-message").seeds(seeds.map(Vec::from)).run(|bytes| {
-            if let Some(request) = POOL.decode::<PoolRequest>(bytes) {
-                assert_eq!(POOL.decode(&POOL.encode(&request)), Some(request));
+            if let Some(request) = SentRequest::from_message(bytes) {
+                assert_eq!(SentRequest::from_message(&request.to_message()), Some(request));
             }
-            let _ = (POOL.decode::<BodiesResponse>(bytes), POOL.decode::<Vec<TxHash>>(bytes));
+            let _ = (BodiesResponse::from_message(bytes), Vec::<TxHash>::from_message(bytes));
         });
-        assert_eq!(POOL.decode::<PoolRequest>(&[POOL.version + 1, 1]), None);
+        assert_eq!(SentRequest::from_message(&[2, 1]), Some(Versioned::V2(PoolRequest::Pending)));
     }
 }

@@ -4,11 +4,10 @@ use std::collections::BTreeSet;
 use std::pin::pin;
 use std::time::Duration;
 
-use bytes::Bytes;
+use futures::StreamExt;
 use futures::future::join_all;
-use futures::{StreamExt, stream};
 use ollin_consensus::SigningLog;
-use ollin_link::{Service, ServiceRequest};
+use ollin_link::{Encoded, Inbox, ServiceRequest, Versioned};
 use ollin_protocol::tx::TxHash;
 use ollin_protocol::units::ReplicaId;
 use ollin_verifier::ProofSource;
@@ -20,7 +19,7 @@ use crate::catch_up::CATCH_UP_SLOTS;
 use crate::error::PoolError;
 use crate::index::{MAX_PENDING, TxSource};
 use crate::mempool::{Mempool, read_body};
-use crate::message::{BodiesResponse, POOL, PoolRequest};
+use crate::message::{BodiesResponse, POOL, PoolRequest, PoolVersion, SentRequest};
 use crate::pool::Pool;
 use crate::proof::VerifiedTx;
 
@@ -37,7 +36,7 @@ const MAX_REASON_CHARS: usize = 200;
 /// The background task of a [`Mempool`]. It serves the other replicas' requests, compares pools with them, and follows the chain.
 pub struct PoolSync {
     mempool: Mempool,
-    questions: mpsc::Receiver<ServiceRequest>,
+    questions: Inbox<SentRequest, Encoded>,
     failures: mpsc::Receiver<Vec<(TxHash, String)>>,
 }
 
@@ -63,47 +62,48 @@ impl PoolSync {
     }
 }
 
-async fn serve(mempool: &Mempool, mut questions: mpsc::Receiver<ServiceRequest>) {
-    let serve_one = |ServiceRequest { from, bytes, reply }| async move {
-        let decode = |service: &Service| Some((service.decode(&bytes)?, *service));
-        let Some((request, service)) = mempool.services().iter().find_map(decode) else {
-            return tracing::debug!(%from, "cannot decode a pool request from another replica");
+async fn serve(mempool: &Mempool, questions: Inbox<SentRequest, Encoded>) {
+    let serve_one = |ServiceRequest { from, message, reply }: ServiceRequest<SentRequest, Encoded>| async move {
+        let (version, request) = match message {
+            Versioned::V1(request) => (PoolVersion::Plain, request),
+            Versioned::V2(request) if mempool.versions().contains(&PoolVersion::Verifying) => (PoolVersion::Verifying, request),
+            Versioned::V2(_) => return,
         };
-        match answer(mempool, from, service, request).await {
-            Ok(answer) => drop(reply.send(answer)),
+        match answer(mempool, from, version, request).await {
+            Ok(answer) => reply.send(&answer),
             Err(error) => tracing::debug!(%from, %error, "cannot serve a pool request from another replica"),
         }
     };
-    stream::poll_fn(|context| questions.poll_recv(context)).for_each_concurrent(MAX_CONCURRENT_REQUESTS, serve_one).await;
+    questions.handle(MAX_CONCURRENT_REQUESTS, serve_one).await;
 }
 
-async fn answer(mempool: &Mempool, from: ReplicaId, service: Service, request: PoolRequest) -> Result<Bytes, PoolError> {
+async fn answer(mempool: &Mempool, from: ReplicaId, version: PoolVersion, request: PoolRequest) -> Result<Encoded, PoolError> {
     match request {
         PoolRequest::Offer(bytes) => {
             let Some(tx) = mempool.blocking(move |pool| Ok(read_body(pool, from, &bytes))).await? else {
-                return Ok(service.encode(&false));
+                return Ok(Encoded::new(version as u8, &false));
             };
             mempool.await_anchor(&tx).await;
             let hash = tx.hash;
-            let Some(tx) = mempool.verify_from_replica(tx, service, ProofSource::Query).await else {
-                return Ok(service.encode(&mempool.pool().is_pending(hash)));
+            let Some(tx) = mempool.verify_from_replica(tx, version, ProofSource::Query).await else {
+                return Ok(Encoded::new(version as u8, &mempool.pool().is_pending(hash)));
             };
-            Ok(service.encode(&add_from_replica(mempool, tx).await?))
+            Ok(Encoded::new(version as u8, &add_from_replica(mempool, tx).await?))
         }
         // A replica that is behind L1 reports no transactions, because its pending transactions may have been mined long ago.
-        PoolRequest::Pending if !mempool.pool().is_current() => Ok(service.encode(&Vec::<TxHash>::new())),
-        PoolRequest::Pending => mempool.blocking(move |pool| Ok(service.encode(&pool.pending()))).await,
+        PoolRequest::Pending if !mempool.pool().is_current() => Ok(Encoded::new(version as u8, &Vec::<TxHash>::new())),
+        PoolRequest::Pending => mempool.blocking(move |pool| Ok(Encoded::new(version as u8, &pool.pending()))).await,
         PoolRequest::Bodies(hashes) => {
             let read = move |pool: &Pool| {
                 let bodies: BodiesResponse = std::array::from_fn(|index| Some(pool.bytes(*hashes.get(index)?)?.into()));
-                Ok(service.encode(&bodies))
+                Ok(Encoded::new(version as u8, &bodies))
             };
             mempool.blocking(read).await
         }
         PoolRequest::Failed(failed) => {
             let failed =
                 failed.into_iter().map(|(hash, reason)| (hash, reason.chars().take(MAX_REASON_CHARS).collect())).collect();
-            mempool.blocking(|pool| pool.drop_failed(failed)).await.map(|()| service.encode(&()))
+            mempool.blocking(|pool| pool.drop_failed(failed)).await.map(|()| Encoded::new(version as u8, &()))
         }
     }
 }

@@ -13,8 +13,9 @@ use ollin_console::address::AddressList;
 use ollin_console::{errln, out, outln, output, secret};
 use ollin_folder::source::SourceFolder;
 use ollin_hosts::find_outages;
+use ollin_judgement::{Facts, Judgement, not_created_message};
 use ollin_migrate::WayBackProgress;
-use ollin_schema::view::{ClusterPhase, ClusterStatus, not_created_message};
+use ollin_schema::view::{ClusterPhase, ClusterStatus};
 use ollin_schema::{CommandRefused, CompanionSetup, CreateRequest, RefusalCode};
 use serde::Serialize;
 use target::TargetPort;
@@ -57,7 +58,7 @@ async fn show_status(arguments: &ClusterStatusArgs) -> anyhow::Result<ExitCode> 
         let status = restart_wait::until_next_host_may_stop(&port, Duration::from_secs(arguments.timeout.into())).await?;
         out!("{}", format_status(&status, arguments)?);
         if !arguments.json {
-            outln!("\n{}", restart_wait::verdict(&status));
+            outln!("\n{}", Facts::of(&status).stoppable_hosts());
         }
         return Ok(ExitCode::SUCCESS);
     }
@@ -96,12 +97,14 @@ async fn fetch(port: &TargetPort) -> anyhow::Result<ClusterStatus> {
 /// Fetches the status. If it shows an outage, and the operator has not asked for one replica's view, the hosts are looked at too.
 async fn fetch_with_diagnosis(port: &TargetPort, arguments: &ClusterStatusArgs) -> anyhow::Result<ClusterStatus> {
     let mut status = fetch(port).await?;
-    let is_suspect = !status.outages().is_empty() || status.phase == ClusterPhase::Sealed;
+    let is_suspect = !status.diagnosis.is_empty() || status.phase == ClusterPhase::Sealed;
     if is_suspect && port.is_through_folder() && arguments.via.is_none() {
         let outages = find_outages(&SourceFolder::open(".".as_ref())?).await;
         // The outage may have ended meanwhile, and the rest of this status is from before that.
-        if outages.iter().any(|outage| outage.stops_signing) || (!outages.is_empty() && status.quorum_loss().is_none()) {
-            status.set_diagnosis(outages);
+        if outages.iter().any(|outage| outage.stops_signing)
+            || (!outages.is_empty() && Facts::of(&status).quorum_loss().is_none())
+        {
+            Judgement::with_outages(&status, outages).write_to(&mut status);
         }
     }
     Ok(status)

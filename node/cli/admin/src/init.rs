@@ -9,7 +9,7 @@ use ollin_console::outln;
 use ollin_folder::source::SourceFolder;
 use ollin_folder::{ExtendArgs, InitArgs};
 use ollin_hosts::LogsArgs;
-use ollin_migrate::FolderDiagnosis;
+use ollin_migrate::FolderReport;
 use ollin_schema::RefusalCode;
 use serde::Serialize;
 
@@ -42,7 +42,7 @@ pub(crate) async fn logs(arguments: &LogsArgs) -> ExitCode {
 /// Runs `ollin doctor` for all hosts. Returns `None` outside a folder of `ollin cluster apply`.
 pub async fn examine_folder(json: bool) -> Option<ExitCode> {
     let root = Some(Path::new(".")).filter(|root| SourceFolder::has_been_applied(root))?;
-    let diagnosis = async { FolderDiagnosis::of(SourceFolder::open(root)?).await };
+    let diagnosis = async { FolderReport::of(SourceFolder::open(root)?).await };
     let printed = Box::pin(diagnosis).await.inspect(|diagnosis| print_report(diagnosis, json));
     Some(exit(json, printed.map(|diagnosis| diagnosis.exit_code().into()).map_err(CliError::from)))
 }

@@ -11,9 +11,10 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, ensure};
 use clap::{Args, Subcommand};
 use futures::future::try_join_all;
-use ollin_client::{AdminClient, StopRule};
+use ollin_client::AdminClient;
 use ollin_console::{errln, outln};
-use ollin_schema::view::{ClusterStatus, MemberCondition};
+use ollin_judgement::StopRule;
+use ollin_schema::view::ClusterStatus;
 use serde_json::json;
 
 use self::api::KubernetesApi;
@@ -120,9 +121,8 @@ async fn observe(api: &KubernetesApi, name: &str) -> Result<BTreeMap<u64, Replic
 
 async fn await_stop(timeout: Duration) -> Result<()> {
     let started = Instant::now();
-    // A replica that does not answer is of no use to the others.
+    // A replica that does not answer, or takes no part, is of no use to the others.
     while let Ok(status) = status_at((Ipv4Addr::LOCALHOST, PUBLIC_PORT).into()).await
-        && status.own_condition() == MemberCondition::Running
         && let Some(obstacle) = StopRule::of(&status).obstacle(status.replica.id.get())
     {
         ensure!(started.elapsed() < timeout, "the cluster still needs this replica, because {obstacle}");

@@ -9,13 +9,13 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use ollin_client::{AdminClient, StopRule};
+use ollin_client::AdminClient;
 use ollin_consensus::{ClusterFile, MemberKind};
 use ollin_console::{errln, outln};
 use ollin_folder::source::{SourceFolder, Standing};
 use ollin_hosts::session::confirm;
+use ollin_judgement::{Facts, StopRule};
 use ollin_protocol::units::ReplicaId;
-use ollin_schema::view::ClusterStatus;
 use ollin_schema::{MemberChange, MembersChanged, RefusalCode};
 use serde::Serialize;
 
@@ -74,16 +74,11 @@ async fn remove_host(MemberArgs { replica, target }: &MemberArgs) -> Result<(), 
     let is_listed = folder.description().hosts.contains_key(&id);
     let client = connect_beside(&target.admin, id).await?;
     let status = client.status().await?;
-    if let Some(obstacle) = StopRule::of(&status).removal_obstacle(id).filter(|_| status.quorum_loss().is_none()) {
+    if let Some(obstacle) = StopRule::of(&status).removal_obstacle(id).filter(|_| Facts::of(&status).quorum_loss().is_none()) {
         let message = format!("replica {id} is not removed, because {obstacle}: see `ollin status`");
         return Err(CliError::new(RefusalCode::QuorumLost, message));
     }
-    if takes_last_spare(&status, *replica) && stdin().is_terminal() {
-        errln!(
-            "Without replica {id}, the cluster stops signing if one more host fails. Add another host first, to keep a spare."
-        );
-        confirm("a terminal").await?;
-    }
+    confirm_loss_of_spare(&client, *replica).await?;
     let changed = match send_change(&client, target, &MemberChange::Remove { replica: *replica }).await {
         // The leader says that this host has never joined.
         Err(refused) if refused.is(&RefusalCode::UnknownReplica) && is_listed => None,
@@ -103,10 +98,15 @@ async fn remove_host(MemberArgs { replica, target }: &MemberArgs) -> Result<(), 
     Ok(())
 }
 
-/// Checks whether the cluster can lose a voter now, and could not after the removal of `replica`.
-fn takes_last_spare(status: &ClusterStatus, replica: ReplicaId) -> bool {
-    let voters = Vec::from_iter(status.members.iter().filter(|member| member.voter));
-    voters.len() == 3 && voters.iter().any(|member| member.id == replica)
+/// Asks at a terminal before `replica` ceases to be a voter, if the cluster could then lose no host.
+async fn confirm_loss_of_spare(client: &AdminClient, replica: ReplicaId) -> Result<(), CliError> {
+    if stdin().is_terminal() && Facts::of(&client.status().await?).takes_last_spare(replica) {
+        errln!(
+            "Without replica {replica}, the cluster stops signing if one more host fails. Add another host first, to keep a spare."
+        );
+        confirm("a terminal").await?;
+    }
+    Ok(())
 }
 
 fn print(done: &MembershipOutput, json: bool) {
@@ -140,6 +140,9 @@ async fn add(arguments: &AddMemberArgs) -> Result<MembershipOutput, CliError> {
 
 async fn change_member(done: &'static str, arguments: &MemberArgs, change: MemberChange) -> Result<MembershipOutput, CliError> {
     let client = connect(&arguments.target.admin).await?;
+    if let MemberChange::Remove { replica } | MemberChange::Demote { replica } = change {
+        confirm_loss_of_spare(&client, replica).await?;
+    }
     Ok(MembershipOutput { done, changed: send_change(&client, &arguments.target, &change).await? })
 }
 

@@ -13,6 +13,7 @@ mod tests;
 pub(crate) use attesters::render_attesters;
 use builder::StatusTextBuilder;
 pub(crate) use duties::render_next_duties;
+use ollin_judgement::Facts;
 use ollin_migrate::WayBackProgress;
 use ollin_schema::view::{ClusterStatus, DutyName, HealthVerdict, LeaderChange, OfficialNodesSection, WarningCode};
 use ollin_text::counted;
@@ -47,6 +48,12 @@ pub(crate) fn render(status: &ClusterStatus, verbosity: Verbosity, ink: ColourMo
         text.line("", reason);
     }
     text.line("can sign", &status.signing.reason.as_ref().map_or("yes".to_owned(), |reason| format!("no: {reason}")));
+    let facts = Facts::of(status);
+    match facts.spare_hosts().filter(|_| health.verdict != HealthVerdict::NoQuorum && !facts.awaits_creation()) {
+        Some(0) => text.line("spare hosts", "none: the loss of one more can stop all signing"),
+        Some(spare) => text.line("spare hosts", &format!("{spare} more may fail")),
+        None => {}
+    }
     for advice in &status.advice {
         text.line("advice", &advice.message);
     }
@@ -62,7 +69,7 @@ pub(crate) fn render(status: &ClusterStatus, verbosity: Verbosity, ink: ColourMo
         text.line("chain", &chain(status));
     }
     text.line("attesters", &status.attesters.len().to_string());
-    duties::overview(&mut text, status);
+    duties::overview(&mut text, status, verbosity);
     match verbosity {
         Verbosity::Short => {
             if status

@@ -304,7 +304,9 @@ impl ApplyRun<'_> {
         for outage in &self.session.observed.outages {
             if outage.stops_signing && !is_explained {
                 findings.errors.insert(0, outage.message.clone());
-            } else if [OutageCause::CutOff, OutageCause::Waiting].contains(&outage.cause) && self.report.steps.is_empty() {
+            } else if [OutageCause::CutOff, OutageCause::Starved, OutageCause::Waiting].contains(&outage.cause)
+                && self.report.steps.is_empty()
+            {
                 findings.warnings.push(outage.message.clone());
             }
         }

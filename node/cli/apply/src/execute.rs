@@ -11,14 +11,12 @@ pub(crate) use access::AccessLost;
 use alloy_primitives::Address;
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use futures::future::join;
-use ollin_client::ReplicaHealth;
 use ollin_console::errln;
 use ollin_folder::source::{FileChanges, Files, RenderedCluster};
 use ollin_folder::{ClusterUse, OLLIN_SCRIPT};
 use ollin_hosts::companion_files::COMPANION_HOSTS;
 use ollin_hosts::finding::{Finding, FindingVerdict};
 use ollin_hosts::fleet::{Fleet, POLL_INTERVAL};
-use ollin_hosts::health::fault;
 use ollin_hosts::key_guard::{KeyGuard, KeysCleared};
 use ollin_hosts::observed::{HostName, Observed};
 use ollin_hosts::record::is_keystore;
@@ -28,6 +26,7 @@ use ollin_hosts::remote::{HostAction, HostFact, HostFlag};
 use ollin_hosts::session::FolderSession;
 use ollin_hosts::setup::ListChange;
 use ollin_hosts::ssh::last_lines;
+use ollin_judgement::{ReplicaHealth, Standard};
 use ollin_schema::{AcceptedRisk, AddAttestersRequest, DropInRequest, DutiesRequest, NodeDrainAction};
 
 use crate::plan::{ApplyStep, Planner, records_for};
@@ -169,18 +168,18 @@ impl<'a> StepExecutor<'a> {
         let member = self.observed.cluster.as_ref().and_then(|cluster| cluster.members.get(&id));
         // The others reach a moved replica only after `cluster move`.
         let is_moving = member.is_some_and(|member| member.address != self.wanted.addresses[&id]);
-        let required = if is_moving { ReplicaHealth::Idle } else { before.max(ReplicaHealth::Idle) };
+        let record = &self.observed.host(&name).record;
+        let standard = if is_moving {
+            Standard { health: ReplicaHealth::Idle, logins: BTreeSet::new() }
+        } else {
+            Standard { health: before, logins: record.logins_before.clone() }
+        };
         let port = self.fleet.admin_port(id, &self.observed.host(&name).files).await?;
         let mut outcome = self
             .wait(self.timeout, async || {
                 let status = port.status().await?;
-                ensure!(ReplicaHealth::of(&status) >= required, fault(&status));
-                if is_moving {
-                    return Ok(());
-                }
-                let record = &self.observed.host(&name).record;
-                self.require_reached(&record.reached_before).await?;
-                self.require_logins(id, &status, &record.logins_before).await
+                self.require_standard(id, &status, &standard).await?;
+                if is_moving { Ok(()) } else { self.require_reached(&record.reached_before).await }
             })
             .await;
         if let Err(error) = outcome {

@@ -98,11 +98,6 @@ impl AdminClient {
         status.parse("a cluster status")
     }
 
-    /// Returns the status as plain JSON, which can be read even if it has values that only another release knows.
-    pub async fn untyped_status(&self) -> Result<Value> {
-        self.get(self.status_url()).await?.parse("a cluster status")
-    }
-
     /// Returns the document of `ollin attester list`.
     pub async fn attesters(&self) -> Result<AttesterList> {
         let answer = self.get(ollin_http::join(&self.url, "/cluster/attesters")).await?;

@@ -2,8 +2,7 @@
 //!
 //! 1. The caller makes an [`AdminClient`] for a URL, or for the local end of an SSH tunnel, and gives it the [`AdminKey`].
 //! 2. The client has a method for each route. It repeats a refused request as the row of the [`ollin_schema::RefusalCode`] says.
-//! 3. From the replicas' answers, [`StopRule`] decides whether a replica may be stopped.
-//! 4. A command that fails ends with a [`CliError`], which decides its exit code.
+//! 3. A command that fails ends with a [`CliError`], which decides its exit code.
 //!
 //! The replica may run another release, and no decision depends on the text of its messages.
 
@@ -13,12 +12,8 @@
 mod admin_key;
 mod client;
 mod error;
-mod health;
 mod retry;
-mod stop_rule;
 
 pub use admin_key::AdminKey;
 pub use client::{AdminClient, AdminError, CreationTried};
 pub use error::CliError;
-pub use health::{ReplicaHealth, locked_out_logins, reaching_logins, wrong_mode};
-pub use stop_rule::{NeededKey, StopObstacle, StopRule, VoterState};

@@ -5,7 +5,7 @@ use ollin_l1::diagnostics::BeaconStatus;
 use ollin_l1::{L1, L1ClientConfig, L1Error, LogCheck, SourceFailure};
 use ollin_protocol::propose::PROPOSE_SELECTOR;
 
-use crate::diagnosis::Diagnosis;
+use crate::check_code::CheckCode;
 use crate::endpoint::ProbedEndpoint;
 use crate::report::CheckResult;
 
@@ -15,12 +15,12 @@ const RECENT_BLOCKS: u64 = 300;
 
 pub(crate) async fn check_beacons(config: &L1ClientConfig) -> Vec<CheckResult> {
     let judge = |answer| match (answer, config.expected_chain_id) {
-        (Err(SourceFailure { source, reason }), _) => Diagnosis::BeaconUnreachable.with_message(format!("{source}: {reason}")),
+        (Err(SourceFailure { source, reason }), _) => CheckCode::BeaconUnreachable.with_message(format!("{source}: {reason}")),
         (Ok(BeaconStatus { name, chain_id: Some(found), .. }), Some(expected)) if found != expected => {
-            Diagnosis::BeaconWrongChain.with_message(format!("{name} serves chain {found}, expected {expected}"))
+            CheckCode::BeaconWrongChain.with_message(format!("{name} serves chain {found}, expected {expected}"))
         }
         (Ok(BeaconStatus { name, is_synced: false, .. }), _) => {
-            Diagnosis::BeaconSyncing.with_message(format!("{name} is not synced"))
+            CheckCode::BeaconSyncing.with_message(format!("{name} is not synced"))
         }
         (Ok(BeaconStatus { name, .. }), _) => CheckResult::ok("consensus", format!("{name} is synced")),
     };
@@ -39,7 +39,7 @@ pub(crate) async fn check_sources(l1: &L1, endpoints: &[ProbedEndpoint], lines: 
     // Prefer the second newest checkpoint, because blob stores lag a little behind L1.
     let Some(event) = recent.get(recent.len().saturating_sub(2)) else {
         lines.push(
-            Diagnosis::BlobsUntried
+            CheckCode::BlobsUntried
                 .with_message(format!("no checkpoint in {RECENT_BLOCKS} L1 blocks to try blobs and traces with")),
         );
         return Ok(());
@@ -48,14 +48,14 @@ pub(crate) async fn check_sources(l1: &L1, endpoints: &[ProbedEndpoint], lines: 
     for ProbedEndpoint { client, .. } in endpoints {
         lines.push(match client.trace_method(event.transaction).await {
             Some(method) => CheckResult::ok("L1", format!("{} gives traces by {method}", client.name)),
-            None => Diagnosis::L1NoTraces.with_message(format!("{} gives no traces", client.name)),
+            None => CheckCode::L1NoTraces.with_message(format!("{} gives no traces", client.name)),
         });
     }
     // Request the trace in the same way as the archiver, which also tries the endpoints in `ETHEREUM_DEBUG_HOSTS`.
     if l1.find_traced_call(event.transaction, PROPOSE_SELECTOR, |_| Some(())).await.is_err() {
         let consequence = "a checkpoint that is proposed through another contract may stop this replica";
         lines.push(
-            Diagnosis::L1TracesMissing.with_message(format!("no endpoint gives the trace of checkpoint {number}: {consequence}")),
+            CheckCode::L1TracesMissing.with_message(format!("no endpoint gives the trace of checkpoint {number}: {consequence}")),
         );
     }
     let missing = || L1Error::Malformed { call: "eth_getBlockByNumber", reason: format!("no block {}", event.l1_block) };
@@ -64,12 +64,12 @@ pub(crate) async fn check_sources(l1: &L1, endpoints: &[ProbedEndpoint], lines: 
     lines.extend(answers.iter().map(|answer| match answer {
         Ok(source) => CheckResult::ok("blobs", format!("{source} has those of checkpoint {number}")),
         Err(SourceFailure { source, reason }) => {
-            Diagnosis::BlobSourceLacks.with_message(format!("{source} lacks the blobs of checkpoint {number}: {reason}"))
+            CheckCode::BlobSourceLacks.with_message(format!("{source} lacks the blobs of checkpoint {number}: {reason}"))
         }
     }));
     // Also try the replica's normal lookup, because on the development chain it can fetch blobs from the L1 execution endpoint.
     if answers.iter().all(Result::is_err) && l1.blobs(&block, hashes).await.is_err() {
-        lines.push(Diagnosis::BlobsMissing.with_message(format!("no source has the blobs of checkpoint {number}")));
+        lines.push(CheckCode::BlobsMissing.with_message(format!("no source has the blobs of checkpoint {number}")));
     }
     Ok(())
 }

@@ -12,7 +12,7 @@ use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 use sha2::{Digest, Sha256};
 
-use crate::diagnosis::Diagnosis;
+use crate::check_code::CheckCode;
 use crate::report::CheckResult;
 use crate::settings::DoctorSettings;
 
@@ -31,10 +31,10 @@ pub(crate) fn examine(settings: &DoctorSettings, lines: &mut Vec<CheckResult>) -
     lines.push(check_identity(directory, &cluster).unwrap_or_else(|line| line));
     let (key, ca_key) = (directory.join("key.pem"), directory.join("ca-key.pem"));
     if key.metadata().is_ok_and(|metadata| metadata.mode() & 0o007 != 0) {
-        lines.push(Diagnosis::ClusterKeyExposed.with_message(format!("{} is open to every user", key.display())));
+        lines.push(CheckCode::ClusterKeyExposed.with_message(format!("{} is open to every user", key.display())));
     }
     if ca_key.exists() {
-        lines.push(Diagnosis::ClusterKeyExposed.with_message(format!("{} is on this host", ca_key.display())));
+        lines.push(CheckCode::ClusterKeyExposed.with_message(format!("{} is on this host", ca_key.display())));
     }
     Some(cluster)
 }
@@ -46,10 +46,10 @@ pub(crate) fn is_pinned(certificate: &CertificateDer<'_>, replica: &ReplicaAddre
 
 fn cluster(settings: &DoctorSettings) -> Result<ClusterDirectoryContents, CheckResult> {
     let (path, id) = (settings.cluster_directory.join("cluster.json"), settings.replica);
-    let file = ClusterFile::load(&path).map_err(|error| Diagnosis::ClusterFiles.with_message(format_error_chain(&error)))?;
+    let file = ClusterFile::load(&path).map_err(|error| CheckCode::ClusterFiles.with_message(format_error_chain(&error)))?;
     let kind = if settings.witness { MemberKind::Witness } else { MemberKind::Full };
     let own = file.replica(id).filter(|own| own.kind == kind).cloned();
-    let own = own.ok_or_else(|| Diagnosis::NotListed.with_message(format!("{} has no {kind} replica {id}", path.display())))?;
+    let own = own.ok_or_else(|| CheckCode::NotListed.with_message(format!("{} has no {kind} replica {id}", path.display())))?;
     let (authorities, _) = read_pem(&settings.cluster_directory, "ca.pem", PemFile::certificates)?;
     let authority = authorities.authorities().map_err(invalid("ca.pem is no authority"))?;
     Ok(ClusterDirectoryContents {
@@ -71,7 +71,7 @@ fn check_identity(
         {
             return Err(invalid("cert.pem cannot be used")(fault));
         }
-        return Err(Diagnosis::CertificateForeign
+        return Err(CheckCode::CertificateForeign
             .with_message(format!("cert.pem is not the one that cluster.json has for replica {}", own.id)));
     }
     let provider = Arc::new(ollin_http::crypto_provider());
@@ -86,9 +86,9 @@ fn check_identity(
 fn read_pem<T>(directory: &Path, name: &str, parse: fn(&PemFile) -> Result<T, PemError>) -> Result<(PemFile, T), CheckResult> {
     let path = directory.join(name);
     let read = PemFile::read(&path).and_then(|file| parse(&file).map(|item| (file, item)));
-    read.map_err(|fault| Diagnosis::ClusterFiles.with_message(format!("cannot read {}: {fault}", path.display())))
+    read.map_err(|fault| CheckCode::ClusterFiles.with_message(format!("cannot read {}: {fault}", path.display())))
 }
 
 fn invalid<E: std::fmt::Display>(what: &str) -> impl Fn(E) -> CheckResult {
-    move |error| Diagnosis::CertificateInvalid.with_message(format!("{what}: {error}"))
+    move |error| CheckCode::CertificateInvalid.with_message(format!("{what}: {error}"))
 }

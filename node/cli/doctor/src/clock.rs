@@ -5,7 +5,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use ollin_l1::L1Error;
 use ollin_l1::diagnostics::ExecutionEndpoint;
 
-use crate::diagnosis::Diagnosis;
+use crate::check_code::CheckCode;
 use crate::report::CheckResult;
 
 /// The greatest age, in seconds, that a new L1 block may have on arrival before the doctor reports this host's clock as ahead. An
@@ -53,11 +53,11 @@ impl BlockArrival {
 pub(crate) fn check_offset(delay_s: i64) -> CheckResult {
     match delay_s {
         ..MIN_BLOCK_AGE_S => {
-            Diagnosis::ClockBehind.with_message(format!("it is at least {} s behind L1", delay_s.unsigned_abs()))
+            CheckCode::ClockBehind.with_message(format!("it is at least {} s behind L1", delay_s.unsigned_abs()))
         }
         MIN_BLOCK_AGE_S..=MAX_BLOCK_AGE_S => {
             CheckResult::ok("clock", format!("agrees with L1's newest block to {} s", delay_s.unsigned_abs().max(1)))
         }
-        _ => Diagnosis::ClockAhead.with_message(format!("new L1 blocks are {delay_s} s old by this host's clock")),
+        _ => CheckCode::ClockAhead.with_message(format!("new L1 blocks are {delay_s} s old by this host's clock")),
     }
 }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use nix::sys::statfs::{TMPFS_MAGIC, statfs};
 use nix::sys::statvfs::statvfs;
 
-use crate::diagnosis::Diagnosis;
+use crate::check_code::CheckCode;
 use crate::report::CheckResult;
 use crate::sandbox::WrittenPath;
 use crate::settings::DiskRequirements;
@@ -22,16 +22,16 @@ pub(crate) fn examine(directory: &Path, written: &[WrittenPath], needs: &DiskReq
     // The thread is never joined, because it may block forever on a hung disk.
     std::thread::spawn(move || {
         let faults = written.iter().filter_map(WrittenPath::fault);
-        let faults: Vec<_> = faults.map(|fault| Diagnosis::DiskUnwritable.with_message(fault)).collect();
+        let faults: Vec<_> = faults.map(|fault| CheckCode::DiskUnwritable.with_message(fault)).collect();
         send.send(if faults.is_empty() { measure(&path, &needs) } else { Ok(faults) })
     });
     match receive.recv_timeout(DISK_CHECK_TIMEOUT) {
         Ok(Ok(lines)) => lines,
         Ok(Err(error)) => {
             let advice = ollin_console::sandbox::advice(directory, &error);
-            vec![Diagnosis::DiskUnwritable.with_message(format!("{} cannot be written: {error}{advice}", directory.display()))]
+            vec![CheckCode::DiskUnwritable.with_message(format!("{} cannot be written: {error}{advice}", directory.display()))]
         }
-        Err(_) => vec![Diagnosis::DiskSlow.with_message(format!(
+        Err(_) => vec![CheckCode::DiskSlow.with_message(format!(
             "{} does not answer within {} s",
             directory.display(),
             DISK_CHECK_TIMEOUT.as_secs()
@@ -49,18 +49,18 @@ fn measure(directory: &Path, needs: &DiskRequirements) -> io::Result<Vec<CheckRe
     let free = room.blocks_available().saturating_mul(room.fragment_size());
     let space = format!("{} MiB free in {}, {} MiB needed", free >> 20, directory.display(), needs.recommended_free_bytes >> 20);
     if free < needs.min_free_bytes {
-        return Ok(vec![Diagnosis::DiskFull.with_message(space)]);
+        return Ok(vec![CheckCode::DiskFull.with_message(space)]);
     }
     let space =
-        if free < needs.recommended_free_bytes { Diagnosis::DiskLow.with_message(space) } else { CheckResult::ok("disk", space) };
+        if free < needs.recommended_free_bytes { CheckCode::DiskLow.with_message(space) } else { CheckResult::ok("disk", space) };
     let took = median_sync(nearest)?;
     if statfs(nearest)?.filesystem_type() == TMPFS_MAGIC {
-        return Ok(vec![space, Diagnosis::DiskVolatile.with_message(format!("{} is in memory", directory.display()))]);
+        return Ok(vec![space, CheckCode::DiskVolatile.with_message(format!("{} is in memory", directory.display()))]);
     }
     let sync = format!("a sync takes {:.1} ms", took.as_secs_f64() * 1e3);
     if took > needs.max_sync_time {
         let message = format!("{sync}, expected at most {} ms", needs.max_sync_time.as_millis());
-        return Ok(vec![space, Diagnosis::DiskSlow.with_message(message)]);
+        return Ok(vec![space, CheckCode::DiskSlow.with_message(message)]);
     }
     Ok(vec![space, CheckResult::ok("disk", sync)])
 }

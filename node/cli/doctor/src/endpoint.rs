@@ -5,8 +5,8 @@ use ollin_l1::diagnostics::ExecutionEndpoint;
 use ollin_l1::{L1ClientConfig, L1Error};
 use reqwest::Url;
 
+use crate::check_code::CheckCode;
 use crate::clock::{self, BlockArrival, MAX_BLOCK_AGE_S};
-use crate::diagnosis::Diagnosis;
 use crate::report::CheckResult;
 
 /// The number of concurrent requests used to detect rate limiting. A starting replica sends about this many at once.
@@ -30,12 +30,12 @@ pub(crate) async fn examine(config: &L1ClientConfig, lines: &mut Vec<CheckResult
         let Ok(endpoint) = endpoint.map_err(|line| lines.push(line)) else { continue };
         let (name, BlockArrival { head, delay_s, .. }) = (&endpoint.client.name, endpoint.arrival);
         if let Some(lag_s) = best.map(|best| delay_s.saturating_sub(best)).filter(|lag_s| delay_s.min(*lag_s) > MAX_BLOCK_AGE_S) {
-            lines.push(Diagnosis::L1Behind.with_message(format!("{name} is {lag_s} s behind another endpoint")));
+            lines.push(CheckCode::L1Behind.with_message(format!("{name} is {lag_s} s behind another endpoint")));
             continue;
         }
         lines.push(match try_join_all((0..BURST_REQUESTS).map(|_| endpoint.client.chain_id())).await {
             Ok(_) => CheckResult::ok("L1", format!("{name} is synced, at block {head}")),
-            Err(error) => Diagnosis::L1Throttled
+            Err(error) => CheckCode::L1Throttled
                 .with_message(format!("{name} fails at {BURST_REQUESTS} requests at once: {}", reason(&error))),
         });
         in_step.push(endpoint);
@@ -45,19 +45,19 @@ pub(crate) async fn examine(config: &L1ClientConfig, lines: &mut Vec<CheckResult
 
 async fn probe(url: &Url, config: &L1ClientConfig) -> Result<ProbedEndpoint, CheckResult> {
     let client =
-        ExecutionEndpoint::new(url, config.request_timeout).map_err(|error| Diagnosis::L1Unreachable.with_message(error))?;
+        ExecutionEndpoint::new(url, config.request_timeout).map_err(|error| CheckCode::L1Unreachable.with_message(error))?;
     let name = &client.name;
-    let silent = |error| Diagnosis::L1Unreachable.with_message(format!("{name} does not answer: {}", reason(&error)));
+    let silent = |error| CheckCode::L1Unreachable.with_message(format!("{name} does not answer: {}", reason(&error)));
     let chain_id = client.chain_id().await.map_err(silent)?;
     if let Some(expected) = config.expected_chain_id.filter(|expected| *expected != chain_id) {
-        return Err(Diagnosis::L1WrongChain.with_message(format!("{name} serves chain {chain_id}, expected {expected}")));
+        return Err(CheckCode::L1WrongChain.with_message(format!("{name} serves chain {chain_id}, expected {expected}")));
     }
     if client.is_syncing().await {
-        return Err(Diagnosis::L1Syncing.with_message(format!("{name} is still syncing")));
+        return Err(CheckCode::L1Syncing.with_message(format!("{name} is still syncing")));
     }
     let pulse = BlockArrival::measure(&client, config.ethereum_slot_duration).await.map_err(silent)?;
     if pulse.is_stalled {
-        return Err(Diagnosis::L1Stalled
+        return Err(CheckCode::L1Stalled
             .with_message(format!("{name} is stuck at block {}, which is {} s old", pulse.head, pulse.delay_s)));
     }
     Ok(ProbedEndpoint { url: url.clone(), client, arrival: pulse })

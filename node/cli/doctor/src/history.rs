@@ -6,7 +6,7 @@ use std::path::Path;
 use ollin_archiver::{ArchiveSummary, fetch_propose};
 use ollin_l1::{CheckpointProposed, L1, L1Error, LogCheck};
 
-use crate::diagnosis::Diagnosis;
+use crate::check_code::CheckCode;
 use crate::report::CheckResult;
 
 /// The number of L1 blocks in one request for logs.
@@ -38,7 +38,7 @@ pub(crate) async fn check_oldest_blobs(l1: &L1, data_directory: &Path) -> Result
     let (block, number) = (l1.block_at(event.l1_block).await?.ok_or_else(missing)?, event.checkpoint);
     Ok(match l1.blobs(&block, &event.versioned_blob_hashes).await {
         Ok(_) => CheckResult::ok("blobs", format!("a source has those of checkpoint {number}, the oldest that may be needed")),
-        Err(_) if is_needed => Diagnosis::BlobsMissing.with_message(format!(
+        Err(_) if is_needed => CheckCode::BlobsMissing.with_message(format!(
             "no source has the blobs of checkpoint {number}, the oldest that the archive needs. If they have expired, the \
              replica copies the archive of another full replica by itself, or you can restore a backup from `ollin archive save`"
         )),
@@ -47,7 +47,7 @@ pub(crate) async fn check_oldest_blobs(l1: &L1, data_directory: &Path) -> Result
 }
 
 fn untried() -> CheckResult {
-    Diagnosis::BlobsUntried
+    CheckCode::BlobsUntried
         .with_message("the first checkpoints that the archive lacks have no transactions to try old blobs with")
 }
 

@@ -11,7 +11,7 @@ use ollin_keystore::{
 };
 use ollin_text::counted;
 
-use crate::diagnosis::Diagnosis;
+use crate::check_code::CheckCode;
 use crate::report::CheckResult;
 use crate::settings::DoctorSettings;
 
@@ -28,21 +28,21 @@ pub(crate) async fn examine(settings: &DoctorSettings, lines: &mut Vec<CheckResu
         None if settings.witness => lines.push(CheckResult::ok("keystore", "a witness needs none")),
         None => lines.push(CheckResult::ok("keystore", "none: the keys stay on the official nodes")),
         Some(Err(KeystoreError::Invalid { faults })) => {
-            lines.extend(faults.iter().map(|fault| Diagnosis::KeystoreInvalid.with_message(fault)))
+            lines.extend(faults.iter().map(|fault| CheckCode::KeystoreInvalid.with_message(fault)))
         }
-        Some(Err(error)) => lines.push(Diagnosis::KeystoreUnreadable.with_message(format_error_chain(&error))),
+        Some(Err(error)) => lines.push(CheckCode::KeystoreUnreadable.with_message(format_error_chain(&error))),
         Some(Ok(keystore)) => {
             let attesters: Vec<_> = keystore.attesters().cloned().collect();
             lines.push(CheckResult::ok("keystore", format!("valid, with {}", counted(attesters.len(), "attester"))));
             lines.extend(keystore.warnings().iter().chain(keystore.notes()).filter_map(|warning| match warning.code {
-                KeystoreWarningCode::Mode => Some(Diagnosis::KeystoreExposed.with_message(&warning.message)),
+                KeystoreWarningCode::Mode => Some(CheckCode::KeystoreExposed.with_message(&warning.message)),
                 KeystoreWarningCode::Recipient if !settings.signs_only => {
-                    Some(Diagnosis::FeesLost.with_message(&warning.message))
+                    Some(CheckCode::FeesLost.with_message(&warning.message))
                 }
                 KeystoreWarningCode::CertificateExpires => {
-                    Some(Diagnosis::SignerCertificateExpires.with_message(&warning.message))
+                    Some(CheckCode::SignerCertificateExpires.with_message(&warning.message))
                 }
-                KeystoreWarningCode::CertificateInvalid => Some(Diagnosis::SignerCertificateDates.with_message(&warning.message)),
+                KeystoreWarningCode::CertificateInvalid => Some(CheckCode::SignerCertificateDates.with_message(&warning.message)),
                 KeystoreWarningCode::Unused
                 | KeystoreWarningCode::Publisher
                 | KeystoreWarningCode::Coinbase
@@ -62,7 +62,7 @@ pub(crate) async fn examine(settings: &DoctorSettings, lines: &mut Vec<CheckResu
 
 /// Logs in to the token, and checks that the keys of `accounts` sign.
 async fn hardware_module(settings: ModuleSettings, data_directory: &Path, accounts: &BTreeSet<Address>) -> CheckResult {
-    let faulty = |message: String| Diagnosis::ModuleFaulty.with_message(message).concerning(accounts.clone());
+    let faulty = |message: String| CheckCode::ModuleFaulty.with_message(message).concerning(accounts.clone());
     let data_directory = data_directory.to_owned();
     let list = move || {
         HardwareModule::start(settings, Some(&data_directory)).map(|module| (module.client().wait_for_addresses(), module))
@@ -74,7 +74,7 @@ async fn hardware_module(settings: ModuleSettings, data_directory: &Path, accoun
     };
     if !accounts.is_subset(&addresses) {
         let lacking = ollin_text::comma_separated(accounts.difference(&addresses));
-        return Diagnosis::ModuleLacksKey
+        return CheckCode::ModuleLacksKey
             .with_message(format!("the token has no pair of keys for {lacking}"))
             .concerning(accounts - &addresses);
     }
@@ -92,7 +92,7 @@ async fn signers(keystore: &Keystore, attesters: &[AttesterEntry]) -> Vec<CheckR
     keystore.poll_signers().await;
     let silent = |address: &Address| {
         let message = format!("attester {address}: {}", keystore.signer_fault(address)?);
-        let result = Diagnosis::SignerSilent.with_message(message).concerning([*address]);
+        let result = CheckCode::SignerSilent.with_message(message).concerning([*address]);
         Some(if keystore.distrusts_signer(address) { CheckResult { cure: Some(TRUST_REMEDY), ..result } } else { result })
     };
     attesters.iter().filter_map(|attester| silent(&attester.address)).collect()

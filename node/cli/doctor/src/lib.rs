@@ -6,7 +6,7 @@
 //! 1. [`run`] loads the replica's [`DoctorSettings`]. If they are invalid, it reports only those errors.
 //! 2. [`examine`] checks the disk, the keystore, the L1 endpoints, the clock, the rollup, the blob sources and the stake. It then
 //!    checks the certificates, the ports, p2p and the running replica's own status.
-//! 3. Each check adds a [`CheckResult`] to the [`DoctorReport`]. A line that reports a problem carries a [`Diagnosis`], which
+//! 3. Each check adds a [`CheckResult`] to the [`DoctorReport`]. A line that reports a problem carries a [`CheckCode`], which
 //!    determines its severity and its fix.
 //! 4. If members take no part, the diagnosis of that outage goes first, and the lines that only follow from it are left out.
 //! 5. [`run`] prints the report, and derives the exit code from the most severe line.
@@ -24,9 +24,9 @@
 
 mod blob;
 mod certificate;
+mod check_code;
 mod clock;
 mod command;
-mod diagnosis;
 mod disk;
 mod endpoint;
 mod history;
@@ -47,9 +47,10 @@ use std::io::{IsTerminal, stdout};
 use std::process::ExitCode;
 
 use ollin_console::{out, secret};
+use ollin_judgement::Facts;
 
+pub use check_code::{CheckCode, Severity};
 pub use command::{DoctorArgs, run};
-pub use diagnosis::{Diagnosis, Severity};
 pub use report::{CheckResult, DoctorReport};
 pub use sandbox::WrittenPath;
 pub use settings::{DiskRequirements, DoctorSettings, ListedPeer, P2pCheckSettings, RollupSettings};
@@ -70,7 +71,7 @@ struct OutputArgs {
 async fn examine_and_print(settings: Result<DoctorSettings, Vec<String>>, output: &OutputArgs) -> ExitCode {
     let mut report = match settings {
         Ok(settings) => examine(&settings).await,
-        Err(faults) => DoctorReport { lines: faults.into_iter().map(|fault| Diagnosis::Setting.with_message(fault)).collect() },
+        Err(faults) => DoctorReport { lines: faults.into_iter().map(|fault| CheckCode::Setting.with_message(fault)).collect() },
     };
     for line in &mut report.lines {
         line.message = secret::hide_arguments(&line.message);
@@ -94,7 +95,7 @@ async fn examine_and_print(settings: Result<DoctorSettings, Vec<String>>, output
 pub async fn examine(settings: &DoctorSettings) -> DoctorReport {
     let mut lines = vec![CheckResult::ok("settings", format!("those of replica {} are valid", settings.replica))];
     lines.extend(settings.network.iter().map(|summary| CheckResult::ok("settings", summary.clone())));
-    lines.extend(settings.network_warnings.iter().map(|warning| Diagnosis::NetworkSetting.with_message(warning)));
+    lines.extend(settings.network_warnings.iter().map(|warning| CheckCode::NetworkSetting.with_message(warning)));
     lines.extend(disk::examine(&settings.data_directory, &settings.written_paths, &settings.disk));
     let attesters = keystore::examine(settings, &mut lines).await;
     if let Some(config) = &settings.verifier {
@@ -104,9 +105,9 @@ pub async fn examine(settings: &DoctorSettings) -> DoctorReport {
     if let Some(rollup) = settings.rollup.as_ref().filter(|_| settings.signs_only) {
         let endpoints = endpoint::examine(&rollup.l1, &mut lines).await;
         let status = replica::fetch_status(port::local(settings.public), settings.replica).await;
-        let served = status.map(|status| status.rollups()).unwrap_or_default();
+        let served = status.map(|status| status.rollups).unwrap_or_default();
         lines.extend(rollup::examine_for_signing_only(rollup, &endpoints, &served).await);
-        lines.push(Diagnosis::StakeUntold.with_message("registration and funds are not examined on a drop-in replica"));
+        lines.push(CheckCode::StakeUntold.with_message("registration and funds are not examined on a drop-in replica"));
     } else if let Some(rollup) = &settings.rollup {
         let endpoints = endpoint::examine(&rollup.l1, &mut lines).await;
         lines.extend(blob::check_beacons(&rollup.l1).await);
@@ -115,7 +116,7 @@ pub async fn examine(settings: &DoctorSettings) -> DoctorReport {
             let old_blobs = history::check_oldest_blobs(&l1, &settings.data_directory).await.map(|line| lines.push(line));
             let stake = stake::examine(&l1, &attesters, &mut lines).await;
             let read = rollup::tips(&l1).await.map(|read| tips = Some(read));
-            lines.extend(blobs.and(old_blobs).and(stake).and(read).err().map(|error| Diagnosis::L1Unread.with_message(error)));
+            lines.extend(blobs.and(old_blobs).and(stake).and(read).err().map(|error| CheckCode::L1Unread.with_message(error)));
         }
     }
     lines.extend(settings.ports.as_ref().map(port::check_official_ports));
@@ -125,12 +126,9 @@ pub async fn examine(settings: &DoctorSettings) -> DoctorReport {
         lines.extend(port::examine(settings, &cluster, status.as_ref()).await);
     }
     if let Some(p2p) = &settings.p2p {
-        lines.extend(p2p::examine(p2p, status.as_ref().map(replica::RawClusterStatus::p2p)).await);
+        lines.extend(p2p::examine(p2p, status.as_ref().map(|status| &status.p2p)).await);
     }
-    lines.extend(match &status {
-        Some(status) => replica::examine(status, tips),
-        None => vec![Diagnosis::NotRunning.with_message(format!("it does not answer at {}", port::local(settings.public)))],
-    });
-    let outages = status.as_ref().map(replica::RawClusterStatus::outages).unwrap_or_default();
+    lines.extend(status.iter().flat_map(|status| replica::examine(status, tips)));
+    let outages = status.as_ref().map(|status| Facts::of(status).outages()).unwrap_or_default();
     DoctorReport { lines: outage::put_first(&outages, settings.replica, lines) }
 }

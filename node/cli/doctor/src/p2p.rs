@@ -6,10 +6,10 @@ use std::io;
 use std::net::{Ipv4Addr, SocketAddrV4};
 
 use futures::{StreamExt, stream};
+use ollin_schema::view::P2pSection;
 use ollin_text::counted;
-use serde_json::Value;
 
-use crate::diagnosis::Diagnosis;
+use crate::check_code::CheckCode;
 use crate::port::{connect, local};
 use crate::report::CheckResult;
 use crate::settings::{ListedPeer, P2pCheckSettings};
@@ -30,13 +30,13 @@ enum P2pState {
 
 /// Checks the replica's p2p identity key, its p2p ports and its peers. `section` is the p2p section of the replica's status, or
 /// `None` if the replica is not running.
-pub(crate) async fn examine(settings: &P2pCheckSettings, section: Option<&Value>) -> Vec<CheckResult> {
-    let mut lines = Vec::from_iter(settings.key_fault.as_ref().map(|fault| Diagnosis::PeerKeyUnusable.with_message(fault)));
+pub(crate) async fn examine(settings: &P2pCheckSettings, section: Option<&P2pSection>) -> Vec<CheckResult> {
+    let mut lines = Vec::from_iter(settings.key_fault.as_ref().map(|fault| CheckCode::PeerKeyUnusable.with_message(fault)));
     let participation = match section {
-        Some(section) if section["in_use"] == true => P2pState::Joined { peers: section["peers"].as_u64().unwrap_or(0) },
+        Some(section) if section.in_use => P2pState::Joined { peers: section.peers.unwrap_or(0) as u64 },
         Some(section) => {
-            let reason = section["reason"].as_str().unwrap_or("it gives no reason");
-            lines.push(Diagnosis::P2pNotServed.with_message(format!("the replica runs without p2p: {reason}")));
+            let reason = section.reason.as_deref().unwrap_or("it gives no reason");
+            lines.push(CheckCode::P2pNotServed.with_message(format!("the replica runs without p2p: {reason}")));
             P2pState::Absent
         }
         None => P2pState::Absent,
@@ -57,7 +57,7 @@ async fn ports(settings: &P2pCheckSettings, participation: P2pState) -> Vec<Chec
     if let Some(address) = settings.external.filter(|_| participation != P2pState::Absent) {
         lines.push(match connect(address).await {
             Ok(_) => CheckResult::ok(SUBJECT, format!("the announced address {address} accepts TCP connections from this host")),
-            Err(error) => Diagnosis::P2pPortUntold.with_message(format!(
+            Err(error) => CheckCode::P2pPortUntold.with_message(format!(
                 "the announced address {address} does not lead back here: {error}; many routers allow no such loop"
             )),
         });
@@ -69,13 +69,13 @@ fn port(name: &str, is_bound: io::Result<bool>, participation: P2pState) -> Chec
     match (is_bound, participation) {
         (Ok(false), P2pState::Absent) => CheckResult::ok(SUBJECT, format!("{name} is free")),
         (Ok(true), P2pState::Absent) => {
-            Diagnosis::P2pPortTaken.with_message(format!("{name} is in use, and this replica does not report that it serves p2p"))
+            CheckCode::P2pPortTaken.with_message(format!("{name} is in use, and this replica does not report that it serves p2p"))
         }
         (Ok(true), P2pState::Joined { .. }) => CheckResult::ok(SUBJECT, format!("{name} is served")),
         (Ok(false), P2pState::Joined { .. }) => {
-            Diagnosis::P2pNotServed.with_message(format!("the replica runs with p2p, and nothing listens at {name}"))
+            CheckCode::P2pNotServed.with_message(format!("the replica runs with p2p, and nothing listens at {name}"))
         }
-        (Err(error), _) => Diagnosis::P2pPortUntold.with_message(format!("cannot determine whether {name} is in use: {error}")),
+        (Err(error), _) => CheckCode::P2pPortUntold.with_message(format!("cannot determine whether {name} is in use: {error}")),
     }
 }
 
@@ -105,12 +105,12 @@ fn bound_address(row: &str) -> Option<SocketAddrV4> {
 
 async fn listed_peer(ListedPeer { id, address }: &ListedPeer) -> CheckResult {
     let Some(address) = address else {
-        return Diagnosis::ListedPeerUnreachable.with_message(format!("the record of the listed peer {id} names no TCP address"));
+        return CheckCode::ListedPeerUnreachable.with_message(format!("the record of the listed peer {id} names no TCP address"));
     };
     match connect(address).await {
         Ok(_) => CheckResult::ok(SUBJECT, format!("the listed peer {id} at {address} accepts TCP connections")),
         Err(error) => {
-            Diagnosis::ListedPeerUnreachable.with_message(format!("the listed peer {id} at {address} cannot be reached: {error}"))
+            CheckCode::ListedPeerUnreachable.with_message(format!("the listed peer {id} at {address} cannot be reached: {error}"))
         }
     }
 }
@@ -122,9 +122,9 @@ fn peers(settings: &P2pCheckSettings, participation: P2pState) -> Vec<CheckResul
     }
     let knows_nobody = settings.bootnodes == 0 && settings.listed.iter().all(|peer| peer.address.is_none());
     let lines = [
-        knows_nobody.then(|| Diagnosis::NobodyToDial.with_message("this replica knows no bootnode and no peer to dial")),
+        knows_nobody.then(|| CheckCode::NobodyToDial.with_message("this replica knows no bootnode and no peer to dial")),
         (participation != P2pState::Absent).then(|| {
-            Diagnosis::NoPeers.with_message("this replica has no peer, and receives gossip only through the other replicas")
+            CheckCode::NoPeers.with_message("this replica has no peer, and receives gossip only through the other replicas")
         }),
     ];
     lines.into_iter().flatten().collect()
@@ -133,8 +133,6 @@ fn peers(settings: &P2pCheckSettings, participation: P2pState) -> Vec<CheckResul
 #[cfg(test)]
 mod tests {
     use std::net::{TcpListener, UdpSocket};
-
-    use serde_json::json;
 
     use super::*;
 
@@ -150,22 +148,26 @@ mod tests {
         SocketAddrV4::new(Ipv4Addr::new(127, high, low, host), 21_400)
     }
 
-    async fn diagnoses(settings: &P2pCheckSettings, section: Option<&Value>) -> Vec<Diagnosis> {
+    fn with_peers(count: usize) -> P2pSection {
+        P2pSection { in_use: true, peers: Some(count), ..P2pSection::default() }
+    }
+
+    async fn diagnoses(settings: &P2pCheckSettings, section: Option<&P2pSection>) -> Vec<CheckCode> {
         examine(settings, section).await.iter().filter_map(|line| line.code).collect()
     }
 
     #[tokio::test]
     async fn doctor_expects_p2p_ports_to_be_free_before_start_and_bound_while_running() {
-        let (address, joined) = (address(201), json!({"in_use": true, "peers": 2}));
+        let (address, joined) = (address(201), with_peers(2));
         let settings = P2pCheckSettings { tcp: Some(address), udp: Some(address), external: Some(address), ..settings() };
         assert_eq!(diagnoses(&settings, None).await, []);
         assert_eq!(
             diagnoses(&settings, Some(&joined)).await,
-            [Diagnosis::P2pNotServed, Diagnosis::P2pNotServed, Diagnosis::P2pPortUntold]
+            [CheckCode::P2pNotServed, CheckCode::P2pNotServed, CheckCode::P2pPortUntold]
         );
 
         let _sockets = (TcpListener::bind(address).unwrap(), UdpSocket::bind(address).unwrap());
-        assert_eq!(diagnoses(&settings, None).await, [Diagnosis::P2pPortTaken; 2]);
+        assert_eq!(diagnoses(&settings, None).await, [CheckCode::P2pPortTaken; 2]);
         assert_eq!(diagnoses(&settings, Some(&joined)).await, []);
     }
 
@@ -183,21 +185,20 @@ mod tests {
         let _listener = TcpListener::bind(address(204)).unwrap();
         let listed = [Some(address(204)), Some(address(205)), None].map(|address| ListedPeer { id: "peer".to_owned(), address });
         let settings = P2pCheckSettings { bootnodes: 0, listed: listed.into(), ..settings() };
-        assert_eq!(diagnoses(&settings, None).await, [Diagnosis::ListedPeerUnreachable; 2]);
+        assert_eq!(diagnoses(&settings, None).await, [CheckCode::ListedPeerUnreachable; 2]);
     }
 
     #[tokio::test]
     async fn doctor_warns_of_missing_bootnodes_unless_the_replica_has_peers() {
-        let (settings, with) =
-            (P2pCheckSettings { bootnodes: 0, ..settings() }, |peers: u64| json!({"in_use": true, "peers": peers}));
-        assert_eq!(diagnoses(&settings, None).await, [Diagnosis::NobodyToDial]);
-        assert_eq!(diagnoses(&settings, Some(&with(0))).await, [Diagnosis::NobodyToDial, Diagnosis::NoPeers]);
-        assert_eq!(diagnoses(&settings, Some(&with(1))).await, []);
+        let settings = P2pCheckSettings { bootnodes: 0, ..settings() };
+        assert_eq!(diagnoses(&settings, None).await, [CheckCode::NobodyToDial]);
+        assert_eq!(diagnoses(&settings, Some(&with_peers(0))).await, [CheckCode::NobodyToDial, CheckCode::NoPeers]);
+        assert_eq!(diagnoses(&settings, Some(&with_peers(1))).await, []);
     }
 
     #[tokio::test]
     async fn doctor_gives_one_diagnosis_for_a_replica_running_without_p2p() {
         let settings = P2pCheckSettings { tcp: Some(address(206)), ..settings() };
-        assert_eq!(diagnoses(&settings, Some(&json!({"in_use": false}))).await, [Diagnosis::P2pNotServed]);
+        assert_eq!(diagnoses(&settings, Some(&P2pSection::default())).await, [CheckCode::P2pNotServed]);
     }
 }

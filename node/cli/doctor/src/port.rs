@@ -10,6 +10,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use ollin_consensus::{ReplicaAddress, format_error_chain};
 use ollin_drop_in::PortsConfig;
+use ollin_schema::view::ClusterStatus;
 use ollin_text::{counted, counted_as};
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
@@ -18,8 +19,8 @@ use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
 use crate::certificate::{ClusterDirectoryContents, is_pinned};
-use crate::diagnosis::{Diagnosis, Severity};
-use crate::replica::{self, RawClusterStatus};
+use crate::check_code::{CheckCode, Severity};
+use crate::replica;
 use crate::report::CheckResult;
 use crate::settings::DoctorSettings;
 
@@ -35,13 +36,14 @@ const ESTABLISHED: &str = "01";
 pub(crate) async fn examine(
     settings: &DoctorSettings,
     cluster: &ClusterDirectoryContents,
-    status: Option<&RawClusterStatus>,
+    status: Option<&ClusterStatus>,
 ) -> Vec<CheckResult> {
     let Some(listen) = settings.cluster_listen else {
-        return vec![Diagnosis::ClusterFiles.with_message(format!("{} in cluster.json has no port", cluster.own.address))];
+        return vec![CheckCode::ClusterFiles.with_message(format!("{} in cluster.json has no port", cluster.own.address))];
     };
     // Skip replicas that are no longer members, because `cluster.json` still lists them.
-    let others = cluster.others.iter().filter(|other| status.is_none_or(|status| status.may_have_member(other.id)));
+    let members = status.map_or(&[][..], |status| &status.members);
+    let others = cluster.others.iter().filter(|other| members.is_empty() || members.iter().any(|member| member.id == other.id));
     let mut lines = join_all(others.map(|other| check_outbound(other, cluster))).await;
     if status.is_none() {
         let official = settings
@@ -62,7 +64,7 @@ pub(crate) async fn examine(
         let address = SocketAddr::new(ip, settings.public.port());
         lines.push(match replica::fetch_status(address, settings.replica).await {
             Some(_) => CheckResult::ok("ports", format!("{address} (P2P_IP) leads to this replica, seen from this host")),
-            None => Diagnosis::OutsideUntold
+            None => CheckCode::OutsideUntold
                 .with_message(format!("{address} (P2P_IP) does not lead back here; many routers allow no such loop")),
         });
     }
@@ -73,7 +75,7 @@ pub(crate) async fn examine(
 pub(crate) fn check_official_ports(ports: &PortsConfig) -> CheckResult {
     match ports.check() {
         Ok(()) => CheckResult::ok("ports", format!("the ports for official nodes may listen on {}", ports.listen)),
-        Err(error) => Diagnosis::PortsRefused.with_message(format_error_chain(&error)),
+        Err(error) => CheckCode::PortsRefused.with_message(format_error_chain(&error)),
     }
 }
 
@@ -91,7 +93,7 @@ async fn check_port_is_free(address: SocketAddr) -> CheckResult {
     // A listener on `[::]` also needs the port for IPv4.
     let ipv4 = (address.ip() == Ipv6Addr::UNSPECIFIED).then(|| SocketAddr::from((Ipv4Addr::LOCALHOST, address.port())));
     match connect(Vec::from_iter(ipv4.into_iter().chain([local(address)])).as_slice()).await {
-        Ok(_) => Diagnosis::PortTaken.with_message(format!("something listens at {address}, and this replica does not answer")),
+        Ok(_) => CheckCode::PortTaken.with_message(format!("something listens at {address}, and this replica does not answer")),
         Err(_) => CheckResult::ok("ports", format!("nothing else listens at {address}")),
     }
 }
@@ -102,9 +104,9 @@ async fn check_outbound(other: &ReplicaAddress, cluster: &ClusterDirectoryConten
     match shown.await {
         Ok(()) => CheckResult::ok("ports", format!("{who} answers with its certificate")),
         Err(error) if error.kind() == io::ErrorKind::InvalidData => {
-            Diagnosis::PeerForeign.with_message(format!("a different server answers in place of {who}: {error}"))
+            CheckCode::PeerForeign.with_message(format!("a different server answers in place of {who}: {error}"))
         }
-        Err(error) => Diagnosis::PeerUnreachable.with_message(format!("{who} cannot be reached: {error}")),
+        Err(error) => CheckCode::PeerUnreachable.with_message(format!("{who} cannot be reached: {error}")),
     }
 }
 
@@ -132,7 +134,7 @@ async fn check_inbound(listen: SocketAddr, own: &ReplicaAddress, others_running:
         match connections_to(port) {
             Ok(0) if others_running > 0 => tokio::time::sleep(INBOUND_POLL_INTERVAL).await,
             Ok(0) | Err(_) => {
-                return Diagnosis::InboundUntold
+                return CheckCode::InboundUntold
                     .with_message(format!("cannot determine whether the other replicas reach {}", own.address));
             }
             Ok(count) => {
@@ -142,7 +144,7 @@ async fn check_inbound(listen: SocketAddr, own: &ReplicaAddress, others_running:
     }
     let others = counted_as(others_running, "other replica runs", "other replicas run");
     let message = format!("{others}, and none gets through {} to port {port}", own.address);
-    Diagnosis::NoInbound.with_message(match own.address.parse::<SocketAddr>() {
+    CheckCode::NoInbound.with_message(match own.address.parse::<SocketAddr>() {
         Ok(own) if own.is_ipv6() != listen.is_ipv6() && listen.ip() != Ipv6Addr::UNSPECIFIED => {
             format!(
                 "{message}: this replica listens on {listen}, which is another IP version; set OLLIN_CLUSTER_LISTEN=[::]:{port}"

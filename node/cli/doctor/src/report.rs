@@ -6,7 +6,7 @@ use alloy_primitives::Address;
 use ollin_text::counted;
 use serde::Serialize;
 
-use crate::diagnosis::{Diagnosis, Severity};
+use crate::check_code::{CheckCode, Severity};
 
 /// The results of one run of the doctor. Formatting it with `{:#}` adds colour.
 #[derive(Clone, Debug)]
@@ -22,7 +22,7 @@ pub struct CheckResult {
     /// The area that was checked, such as `disk` or `L1`.
     pub subject: &'static str,
     /// The diagnosis, or `None` if the check passed.
-    pub code: Option<Diagnosis>,
+    pub code: Option<CheckCode>,
     /// A description of what the check observed.
     pub message: String,
     /// The suggested fix, or `None` if the check passed.
@@ -52,7 +52,7 @@ impl CheckResult {
     }
 }
 
-impl Diagnosis {
+impl CheckCode {
     /// Checks whether a running replica with this problem can grant no claim. With a slow or nearly full disk, it still can.
     pub const fn stops_replica(self) -> bool {
         matches!(self, Self::DiskUnwritable)

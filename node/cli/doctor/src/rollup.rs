@@ -8,7 +8,7 @@ use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::CheckpointNumber;
 use ollin_schema::view::RollupSummary;
 
-use crate::diagnosis::Diagnosis;
+use crate::check_code::CheckCode;
 use crate::endpoint::{ProbedEndpoint, reason};
 use crate::report::CheckResult;
 use crate::settings::RollupSettings;
@@ -25,7 +25,7 @@ pub(crate) async fn examine(rollup: &RollupSettings, endpoints: &[ProbedEndpoint
         let basics =
             RollupBasics::connect(L1ClientConfig { rpc_urls: vec![endpoint.url.clone()], ..rollup.l1.clone() }, None).await;
         if let Ok(Err(other_release)) = basics.as_ref().map(RollupBasics::require_readable) {
-            lines.push(Diagnosis::RollupIncompatible.with_message(other_release));
+            lines.push(CheckCode::RollupIncompatible.with_message(other_release));
             return None;
         }
         match async { L1::from_basics(basics?).await }.await {
@@ -35,18 +35,18 @@ pub(crate) async fn examine(rollup: &RollupSettings, endpoints: &[ProbedEndpoint
                 lines.extend(served.map(|(Ok(line) | Err(line))| line));
             }
             Err(error @ (L1Error::NoContract { .. } | L1Error::NotARegistry { .. } | L1Error::NoSuchRollup { .. })) => {
-                lines.push(Diagnosis::RollupMissing.with_message(error));
+                lines.push(CheckCode::RollupMissing.with_message(error));
                 return None;
             }
             Err(error) => {
-                lines.push(Diagnosis::L1Unreachable.with_message(format!("{}: {}", endpoint.client.name, reason(&error))))
+                lines.push(CheckCode::L1Unreachable.with_message(format!("{}: {}", endpoint.client.name, reason(&error))))
             }
         }
     }
     lines.push(match &usable {
         Some(l1) => compatibility(l1, rollup),
         None => {
-            Diagnosis::L1Missing.with_message("no endpoint is usable, so rollup, blobs, registration and funds are not examined")
+            CheckCode::L1Missing.with_message("no endpoint is usable, so rollup, blobs, registration and funds are not examined")
         }
     });
     usable
@@ -60,7 +60,7 @@ pub(crate) async fn examine_for_signing_only(
     served: &[RollupSummary],
 ) -> Vec<CheckResult> {
     if endpoints.is_empty() {
-        return vec![Diagnosis::L1Missing.with_message("no endpoint is usable, so the rollup is not examined")];
+        return vec![CheckCode::L1Missing.with_message("no endpoint is usable, so the rollup is not examined")];
     }
     let config =
         L1ClientConfig { rpc_urls: endpoints.iter().map(|endpoint| endpoint.url.clone()).collect(), ..rollup.l1.clone() };
@@ -77,8 +77,8 @@ pub(crate) async fn examine_for_signing_only(
             | L1Error::NotARegistry { .. }
             | L1Error::NoSuchRollup { .. }
             | L1Error::OtherRollup { .. }),
-        ) => Diagnosis::RollupMissing.with_message(error),
-        Err(error) => Diagnosis::L1Unread.with_message(reason(&error)),
+        ) => CheckCode::RollupMissing.with_message(error),
+        Err(error) => CheckCode::L1Unread.with_message(reason(&error)),
     };
     vec![line]
 }
@@ -88,12 +88,12 @@ async fn check_served(l1: &RollupBasics, served: &RollupSummary) -> CheckResult 
     let address = served.address;
     let schedule = match l1.read_rollup(address).await {
         Ok(Some((schedule, _))) => schedule,
-        Ok(None) => return Diagnosis::RollupDiffers.with_message(format!("the cluster serves {address}, which is not on L1")),
-        Err(error) => return Diagnosis::L1Unread.with_message(reason(&error)),
+        Ok(None) => return CheckCode::RollupDiffers.with_message(format!("the cluster serves {address}, which is not on L1")),
+        Err(error) => return CheckCode::L1Unread.with_message(reason(&error)),
     };
     let on_l1 @ (genesis, slot_s) = (schedule.genesis_time, schedule.slot_duration);
     if let Some((used_genesis, used_s)) = served.genesis_time.zip(served.slot_duration_s).filter(|used| *used != on_l1) {
-        return Diagnosis::RollupDiffers.with_message(format!(
+        return CheckCode::RollupDiffers.with_message(format!(
             "{address} has slots of {slot_s} s from time {genesis} on L1, and of {used_s} s from {used_genesis} in the cluster"
         ));
     }
@@ -120,17 +120,17 @@ async fn check_logs(l1: &L1, ProbedEndpoint { client, arrival: pulse, .. }: &Pro
         // logs.
         return Ok(match (client.count_logs(rollup, start..=start).await, refusal) {
             (Ok(0) | Err(_), _) => {
-                Diagnosis::L1NoHistory.with_message(format!("{name} shows no logs of the rollup's first block, {start}"))
+                CheckCode::L1NoHistory.with_message(format!("{name} shows no logs of the rollup's first block, {start}"))
             }
             (Ok(_), Some(refusal)) => {
-                Diagnosis::L1ShortRanges.with_message(format!("{name} gives logs of {range} blocks at a time: {refusal}"))
+                CheckCode::L1ShortRanges.with_message(format!("{name} gives logs of {range} blocks at a time: {refusal}"))
             }
             (Ok(_), None) => {
                 CheckResult::ok("L1", format!("{name} gives logs of {range} blocks at a time, back to the rollup's first"))
             }
         });
     }
-    Err(Diagnosis::L1NoLogs.with_message(format!("{name} gives no logs: {}", refusal.unwrap_or_default())))
+    Err(CheckCode::L1NoLogs.with_message(format!("{name} gives no logs: {}", refusal.unwrap_or_default())))
 }
 
 /// Checks that the endpoint serves the fee data for blob transactions. Returns the report line as `Err` if it does not, because
@@ -140,7 +140,7 @@ async fn check_fees(l1: &L1, endpoint: &ProbedEndpoint) -> Result<CheckResult, C
     match l1.market_fees().await {
         Ok(_) => Ok(CheckResult::ok("L1", format!("{name} prices blob transactions"))),
         Err(error) => {
-            Err(Diagnosis::L1NoBlobFees.with_message(format!("{name} does not price blob transactions: {}", reason(&error))))
+            Err(CheckCode::L1NoBlobFees.with_message(format!("{name} does not price blob transactions: {}", reason(&error))))
         }
     }
 }
@@ -152,8 +152,8 @@ fn compatibility(l1: &L1, rollup: &RollupSettings) -> CheckResult {
     let deployed = Genesis::find_by_root(constants.genesis_archive_root, &rollup.genesis);
     let genesis = deployed.map_or_else(|| Genesis::new(&rollup.genesis), |(genesis, _)| Ok(genesis));
     match genesis.map(|genesis| l1.check_compatibility(&genesis)) {
-        Err(error) => Diagnosis::RollupIncompatible.with_message(format!("PREFUND_ADDRESSES: {error}")),
-        Ok(Err(error)) => Diagnosis::RollupIncompatible.with_message(error),
+        Err(error) => CheckCode::RollupIncompatible.with_message(format!("PREFUND_ADDRESSES: {error}")),
+        Ok(Err(error)) => CheckCode::RollupIncompatible.with_message(error),
         Ok(Ok(())) => slot_duration_mismatch(&l1.schedule())
             .unwrap_or_else(|| CheckResult::ok("rollup", format!("{} is one that this release serves", l1.contracts().rollup))),
     }
@@ -162,6 +162,6 @@ fn compatibility(l1: &L1, rollup: &RollupSettings) -> CheckResult {
 fn slot_duration_mismatch(schedule: &Schedule) -> Option<CheckResult> {
     let (slot_s, l1_slot_s) = (schedule.slot_duration, schedule.ethereum_slot_duration);
     let line =
-        || Diagnosis::SlotDuration.with_message(format!("its slot of {slot_s} s is no multiple of an L1 slot of {l1_slot_s} s"));
+        || CheckCode::SlotDuration.with_message(format!("its slot of {slot_s} s is no multiple of an L1 slot of {l1_slot_s} s"));
     (!slot_s.is_multiple_of(l1_slot_s)).then(line)
 }

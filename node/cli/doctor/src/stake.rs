@@ -9,7 +9,7 @@ use ollin_l1::{L1, L1Error};
 use ollin_stake::PUBLISHER_BALANCE_MIN_WEI;
 use ollin_stake::display::{date, ether, stake};
 
-use crate::diagnosis::Diagnosis;
+use crate::check_code::CheckCode;
 use crate::report::CheckResult;
 
 /// A lower bound on the gas needed to publish a checkpoint.
@@ -25,7 +25,7 @@ pub(crate) async fn examine(l1: &L1, attesters: &[AttesterEntry], lines: &mut Ve
         let balance = l1.balance(publisher).await?;
         let holds = format!("publisher {publisher} holds {}", ether(balance));
         lines.push(if balance < PUBLISHER_BALANCE_MIN_WEI {
-            Diagnosis::FundsLow.with_message(holds)
+            CheckCode::FundsLow.with_message(holds)
         } else {
             CheckResult::ok("funds", holds)
         });
@@ -33,7 +33,7 @@ pub(crate) async fn examine(l1: &L1, attesters: &[AttesterEntry], lines: &mut Ve
     }
     for attester in attesters.iter().filter(|attester| !attester.publishers.iter().any(|publisher| able.contains(publisher))) {
         lines.push(
-            Diagnosis::FundsGone.with_message(format!("no publisher of attester {} can pay for a checkpoint", attester.address)),
+            CheckCode::FundsGone.with_message(format!("no publisher of attester {} can pay for a checkpoint", attester.address)),
         );
     }
     Ok(())
@@ -47,18 +47,18 @@ fn registration(attester: Address, stake_status: &StakeStatus, terms: &StakingTe
         .map(|exit| format!("{} are free from {}", stake(exit.amount, terms), date(exit.finalizable_at)));
     let exit = exit.unwrap_or_default();
     match (stake_status.state, queue.iter().position(|queued| *queued == attester)) {
-        (StakeState::None, None) => Diagnosis::Unregistered.with_message(format!("{attester} has no stake in this rollup")),
+        (StakeState::None, None) => CheckCode::Unregistered.with_message(format!("{attester} has no stake in this rollup")),
         (StakeState::None, Some(index)) => {
-            Diagnosis::Queued.with_message(format!("{attester} is number {} in the entry queue", index + 1))
+            CheckCode::Queued.with_message(format!("{attester} is number {} in the entry queue", index + 1))
         }
         (StakeState::Validating, _) if stake_status.effective_balance < terms.activation_threshold => {
             let least = stake(terms.local_ejection_threshold.max(terms.ejection_threshold), terms);
-            Diagnosis::Slashed.with_message(format!("{attester} was slashed to {balance}, and is ejected below {least}"))
+            CheckCode::Slashed.with_message(format!("{attester} was slashed to {balance}, and is ejected below {least}"))
         }
         (StakeState::Validating, _) => CheckResult::ok("registration", format!("{attester} is validating with {balance}")),
         (StakeState::Zombie, _) => {
-            Diagnosis::Zombie.with_message(format!("{attester} is out of the set, by its own request or by slashing; {exit}"))
+            CheckCode::Zombie.with_message(format!("{attester} is out of the set, by its own request or by slashing; {exit}"))
         }
-        (StakeState::Exiting, _) => Diagnosis::Exiting.with_message(format!("{attester} is exiting; {exit}")),
+        (StakeState::Exiting, _) => CheckCode::Exiting.with_message(format!("{attester} is exiting; {exit}")),
     }
 }

@@ -6,7 +6,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use ollin_config::certificate_files;
 use ollin_keystore::CertificateValidity;
 
-use crate::diagnosis::Diagnosis;
+use crate::check_code::CheckCode;
 use crate::report::CheckResult;
 use crate::settings::DoctorSettings;
 
@@ -15,7 +15,7 @@ pub(crate) fn examine(settings: &DoctorSettings) -> Vec<CheckResult> {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
     let check = |(name, path): (_, PathBuf)| {
         let fault = CertificateValidity::read(name, &path)?.fault_at(now)?;
-        Some(Diagnosis::CertificateDates.with_message(format!("{}: {fault}", path.display())))
+        Some(CheckCode::CertificateDates.with_message(format!("{}: {fault}", path.display())))
     };
     certificate_files(&settings.cluster_directory, settings.ports.as_ref()).into_iter().filter_map(check).collect()
 }

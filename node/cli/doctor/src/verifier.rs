@@ -3,7 +3,7 @@
 use ollin_console::{path, sandbox};
 use ollin_verifier::{Verifier, VerifierConfig};
 
-use crate::diagnosis::Diagnosis;
+use crate::check_code::CheckCode;
 use crate::report::CheckResult;
 
 /// Runs the self-test in a temporary folder, because the running replica may be using its own.
@@ -19,6 +19,6 @@ pub(crate) async fn examine(config: &VerifierConfig) -> CheckResult {
         Ok(_) => {
             CheckResult::ok("proofs", format!("{} accepts a valid proof and refuses an invalid one", config.binary.display()))
         }
-        Err(reason) => Diagnosis::VerifierBroken.with_message(format!("{reason}{}", path::sought_in(&config.binary))),
+        Err(reason) => CheckCode::VerifierBroken.with_message(format!("{reason}{}", path::sought_in(&config.binary))),
     }
 }

@@ -6,10 +6,11 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use ollin_client::{AdminClient, AdminError, AdminKey, ReplicaHealth};
+use ollin_client::{AdminClient, AdminError, AdminKey};
 use ollin_folder::Runtime;
 use ollin_folder::source::env_file::EnvVariables;
 use ollin_folder::source::{SourceFolder, Standing, text_of};
+use ollin_judgement::ReplicaHealth;
 use ollin_protocol::units::ReplicaId;
 use ollin_schema::MemberChange;
 

@@ -1,27 +1,27 @@
 //! The connections to all hosts, through which their state is observed.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use futures::future::{join, join_all};
-use ollin_client::{ReplicaHealth, StopRule};
 use ollin_folder::source::{Description, FetchedEdits, FileChanges, Files, SourceFolder, env_file};
+use ollin_judgement::{Facts, ReplicaHealth, StopRule};
 use ollin_protocol::official::Family;
-use ollin_schema::view::{AttesterSummary, ClusterPhase, ClusterStatus, KeyRole, KnownNode};
+use ollin_schema::view::{AttesterSummary, ClusterStatus, KeyRole, KnownNode};
 use ollin_schema::{CommandRefused, RefusalCode};
 
 use crate::admin_port::{AdminPort, admin_address};
 use crate::bypass::Bypass;
 use crate::fallback::Fallback;
-use crate::health::{fault, halt};
 use crate::list::first_few;
 use crate::observed::{
-    HostName, Installation, Observed, ObservedCluster, ObservedMember, ObservedNode, ObservedReplica, PendingRestart, settings_in,
+    HostName, Installation, Observed, ObservedCluster, ObservedHalt, ObservedMember, ObservedNode, ObservedReplica,
+    PendingRestart, settings_in,
 };
 use crate::old_keys::OldKeys;
-use crate::outage::{ReplicaSighting, SeenCluster, recency};
+use crate::outage::{ReplicaSighting, SeenCluster, is_disk_full, recency};
 use crate::release::printed_version;
 use crate::remote::{HostAction, HostFact, HostFlag, HostReport, HostUse, RemoteHost};
 use crate::setup::NodeSetup;
@@ -177,8 +177,15 @@ impl Fleet {
             match result {
                 Ok((replica, ReplicaView { status, attesters })) => {
                     views.extend(status.clone().zip(attesters));
-                    sightings
-                        .insert(id, ReplicaSighting { is_running: replica.host.is_running, has_data: replica.has_data, status });
+                    sightings.insert(
+                        id,
+                        ReplicaSighting {
+                            is_running: replica.host.is_running,
+                            has_data: replica.has_data,
+                            is_disk_full: replica.is_disk_full,
+                            status,
+                        },
+                    );
                     observed.replicas.insert(id, replica);
                 }
                 Err(error) => self.give_up(HostName::Replica(id), format!("{error:#}")),
@@ -223,10 +230,11 @@ impl Fleet {
                 return Ok((replica, ReplicaView::default()));
             }
         };
-        replica.health = Some(ReplicaHealth::of(&status));
-        replica.fault = fault(&status);
-        replica.halt = halt(&status);
-        replica.is_sealed = status.phase == ClusterPhase::Sealed && status.halted.is_none();
+        let (health, fault) = ReplicaHealth::with_fault(&status);
+        (replica.health, replica.fault) = (Some(health), fault);
+        let halt = if status.log.last.is_some() { ObservedHalt::WithEntries } else { ObservedHalt::WithEmptyLog };
+        replica.halt = status.halted.is_some().then_some(halt);
+        replica.is_sealed = Facts::of(&status).awaits_creation();
         replica.cluster_ids.extend(status.cluster_id.clone());
         if replica.health < Some(ReplicaHealth::Voting) {
             return Ok((replica, ReplicaView { status: Some(status), attesters: None }));
@@ -314,6 +322,7 @@ fn replica_of(mut report: HostReport) -> Result<ObservedReplica> {
     });
     Ok(ObservedReplica {
         has_data: report.has(HostFlag::Data),
+        is_disk_full: is_disk_full(&report),
         cluster_ids: cluster_file.iter().filter_map(|file| file["cluster_id"].as_str()).map(str::to_owned).collect(),
         pending,
         // A damaged record is no proof of anything, and the next run replaces it.
@@ -324,13 +333,12 @@ fn replica_of(mut report: HostReport) -> Result<ObservedReplica> {
 }
 
 fn cluster_of(status: &ClusterStatus, attesters: &[AttesterSummary]) -> ObservedCluster {
-    let silent = BTreeSet::from_iter(status.silent_members().map(|member| member.raft_id));
     let mut listed = Vec::from_iter(&status.members);
     // A member that is being healed is listed twice, and the entry that votes must count.
     listed.sort_by_key(|member| member.voter);
     let members = listed.into_iter().map(|member| {
         let address = member.address.clone().unwrap_or_default();
-        let is_heard = !silent.contains(&member.raft_id);
+        let is_heard = !Facts::of(status).is_silent(member);
         (member.id.get(), ObservedMember { address, is_voter: member.voter, is_witness: member.witness, is_heard })
     });
     let addresses =

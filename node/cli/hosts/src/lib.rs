@@ -27,7 +27,6 @@ mod exposure;
 pub mod fallback;
 pub mod finding;
 pub mod fleet;
-pub mod health;
 pub mod key_guard;
 pub mod list;
 mod logs;

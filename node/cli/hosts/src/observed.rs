@@ -5,12 +5,12 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 
 use alloy_primitives::Address;
-use ollin_client::{NeededKey, ReplicaHealth};
 use ollin_folder::source::env_file::{self, EnvVariables};
 use ollin_folder::source::{
     ApplyHistory, Description, FetchedEdits, Files, HOST_OVERRIDE_FILE, NodeLayout, NodeVariables, OVERRIDE_FILE, RenderedNode,
     WayBackStage, has_way_back_notice, node_variables, text_of,
 };
+use ollin_judgement::{NeededKey, ReplicaHealth};
 use ollin_protocol::official::Family;
 use ollin_schema::view::{Outage, OutageCause};
 use serde::Serialize;
@@ -67,6 +67,7 @@ pub struct Installation {
 pub struct ObservedReplica {
     pub host: Installation,
     pub has_data: bool,
+    pub is_disk_full: bool,
     /// The health, or `None` if the replica is stopped or its status cannot be read from here.
     pub health: Option<ReplicaHealth>,
     /// The replica's own words for its first fault, or the reason why its status cannot be read.

@@ -7,19 +7,24 @@ use std::collections::BTreeMap;
 
 use anyhow::Result;
 use futures::future::join_all;
-use ollin_client::ReplicaHealth;
 use ollin_folder::source::{Description, SourceFolder, Standing};
+use ollin_judgement::{CommandPlace, Facts, KnownMember, QuorumLoss, ReplicaHealth, diagnose};
 use ollin_protocol::units::ReplicaId;
-use ollin_schema::view::{ClusterPhase, ClusterStatus, CommandPlace, KnownMember, MemberCondition, Outage, QuorumLoss, diagnose};
+use ollin_schema::view::{ClusterPhase, ClusterStatus, MemberCondition, Outage, WarningCode};
 
 use crate::admin_port::{AdminPort, connect_to_replica};
-use crate::remote::{HostAction, HostFlag};
+use crate::remote::{HostAction, HostFact, HostFlag, HostReport};
+
+/// The free space below which a replica that does not answer is taken to have ended for the lack of it. Its store reserves room
+/// for its files in advance.
+const FULL_DISK_KIB: u64 = 64 << 10;
 
 /// The state of a replica whose host was reached.
 #[derive(Clone)]
 pub(crate) struct ReplicaSighting {
     pub(crate) is_running: bool,
     pub(crate) has_data: bool,
+    pub(crate) is_disk_full: bool,
     pub(crate) status: Option<ClusterStatus>,
 }
 
@@ -44,7 +49,11 @@ async fn sight(folder: &SourceFolder, id: u64) -> Result<ReplicaSighting> {
     let report = host.call(HostAction::Presence { data_directory: folder.description().data_directory(id) }).await?;
     let is_running = report.has(HostFlag::Running);
     let status = if is_running { AdminPort::of_folder(folder, id, &host).await?.status().await.ok() } else { None };
-    Ok(ReplicaSighting { is_running, has_data: report.has(HostFlag::Data), status })
+    Ok(ReplicaSighting { is_running, has_data: report.has(HostFlag::Data), is_disk_full: is_disk_full(&report), status })
+}
+
+pub(crate) fn is_disk_full(report: &HostReport) -> bool {
+    report.fact(HostFact::FreeSpace).and_then(|free| free.trim().parse().ok()).is_some_and(|free: u64| free < FULL_DISK_KIB)
 }
 
 impl SeenCluster<'_> {
@@ -58,11 +67,12 @@ impl SeenCluster<'_> {
             .filter(|status| ReplicaHealth::of(status) >= ReplicaHealth::Voting)
             .max_by_key(|status| recency(status));
         let newest = with_quorum.or_else(|| self.following().max_by_key(|status| recency(status)));
-        let mut members = newest.map_or_else(|| self.listed_members(), ClusterStatus::known_members);
+        let mut members = newest.map_or_else(|| self.listed_members(), |status| Facts::of(status).known_members());
         for member in &mut members {
             member.condition = self.condition(member, with_quorum.is_some());
         }
-        let loss = with_quorum.is_none().then(|| newest.and_then(ClusterStatus::quorum_loss).unwrap_or(QuorumLoss::NoLeader));
+        let loss =
+            with_quorum.is_none().then(|| newest.map(Facts::of).and_then(Facts::quorum_loss).unwrap_or(QuorumLoss::NoLeader));
         diagnose(&members, loss, CommandPlace::Folder)
     }
 
@@ -76,9 +86,8 @@ impl SeenCluster<'_> {
     }
 
     fn awaits_creation(&self) -> bool {
-        let is_sealed = |status: &ClusterStatus| status.phase == ClusterPhase::Sealed && status.halted.is_none();
         let shows_cluster = match self.statuses().next() {
-            Some(_) => !self.statuses().all(is_sealed),
+            Some(_) => !self.statuses().map(Facts::of).all(Facts::awaits_creation),
             None => self.replicas.values().any(|replica| replica.has_data),
         };
         !self.is_created && !shows_cluster
@@ -106,6 +115,9 @@ impl SeenCluster<'_> {
         };
         let Some(status) = &seen.status else {
             return match seen {
+                ReplicaSighting { is_disk_full: true, has_data: true, .. } if !member.condition.answers() => {
+                    MemberCondition::DiskFull
+                }
                 // With a quorum, its start comes first, and it then halts and can be healed.
                 ReplicaSighting { is_running: false, has_data: false, .. } if !has_quorum => MemberCondition::EmptyData,
                 ReplicaSighting { is_running: false, .. } => MemberCondition::Stopped,
@@ -118,7 +130,9 @@ impl SeenCluster<'_> {
         if status.log.last.is_none() && member.is_voter {
             MemberCondition::EmptyData
         } else if is_reached || status.halted.is_some() {
-            status.own_condition()
+            Facts::of(status).own_condition()
+        } else if [WarningCode::BusyHost, WarningCode::StarvedHost].iter().any(|code| Facts::of(status).warning(code).is_some()) {
+            MemberCondition::Starved
         } else {
             MemberCondition::CutOff
         }
@@ -126,7 +140,7 @@ impl SeenCluster<'_> {
 
     /// Checks whether all other replicas that follow the cluster get an answer from replica `id`.
     fn is_reached(&self, id: ReplicaId) -> bool {
-        let mut reports = self.following().flat_map(ClusterStatus::known_members).filter(|member| member.id == id);
+        let mut reports = self.following().map(Facts::of).flat_map(Facts::known_members).filter(|member| member.id == id);
         reports.all(|member| member.condition.answers())
     }
 }

@@ -6,7 +6,7 @@ use std::fmt;
 use anyhow::{Context, Result};
 use futures::future::{join, join_all};
 use ollin_apply::report::SecretFilter;
-use ollin_doctor::Diagnosis;
+use ollin_doctor::CheckCode;
 use ollin_folder::source::{RenderedCluster, SourceFolder};
 use ollin_hosts::fallback::{fallback_finding, stray_key_finding};
 use ollin_hosts::finding::{CheckTopic, Finding, FindingVerdict};
@@ -23,12 +23,12 @@ use crate::node_check::{COMPANION_SUBJECT, NodeChecks, REPLICAS_SUBJECT};
 
 /// The report. A replica's own doctor prints the same JSON, without the hosts.
 #[derive(Serialize, Deserialize)]
-pub struct FolderDiagnosis {
+pub struct FolderReport {
     verdict: FindingVerdict,
     checks: Vec<Finding>,
 }
 
-impl FolderDiagnosis {
+impl FolderReport {
     /// Examines all hosts. It holds their locks, because an observation can end the trial of a restarted companion.
     ///
     /// # Errors
@@ -81,13 +81,13 @@ fn after_diagnosis(outages: &[Outage], mut checks: Vec<Finding>) -> Vec<Finding>
     let is_explained =
         |node: &String| is_signing_stopped || missing.iter().filter(|other| *other == node).count() <= outages.len();
     checks.retain(|finding| {
-        let code = serde_json::from_value::<Diagnosis>(serde_json::json!(finding.code));
+        let code = serde_json::from_value::<CheckCode>(serde_json::json!(finding.code));
         let is_missed_replica = is_failed(finding, REPLICAS_SUBJECT) && is_explained(&finding.host);
         let is_failed_login = is_signing_stopped && is_failed(finding, COMPANION_SUBJECT);
         !is_missed_replica && !is_failed_login && !code.is_ok_and(|code| code.follows_from(outages))
     });
     let row = |outage: &Outage| {
-        let line = Diagnosis::of_outage(outage, None).with_message(&outage.message);
+        let line = CheckCode::of_outage(outage, None).with_message(&outage.message);
         let finding: Finding =
             serde_json::from_value(serde_json::json!(line)).expect("a finding has the fields of a doctor's line");
         Finding { host: "all".to_owned(), ..finding }
@@ -112,7 +112,7 @@ pub(crate) async fn examine_replica(session: &FolderSession, id: u64) -> Vec<Fin
     }
     let own = async {
         let report = session.fleet.host(&name)?.call(HostAction::Doctor(session.folder.description().usage)).await?;
-        serde_json::from_str::<FolderDiagnosis>(report.fact(HostFact::Doctor).unwrap_or_default())
+        serde_json::from_str::<FolderReport>(report.fact(HostFact::Doctor).unwrap_or_default())
             .context("its doctor gave no report")
     };
     match own.await {
@@ -161,7 +161,7 @@ fn connection(name: &str, node: &ObservedNode, cluster: &ObservedCluster, cluste
     }
 }
 
-impl fmt::Display for FolderDiagnosis {
+impl fmt::Display for FolderReport {
     /// Writes each host's faults, and one row for all its passed checks.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let width = self.checks.iter().map(|finding| finding.host.len()).max().unwrap_or_default() + 2;

@@ -6,7 +6,7 @@
 //!
 //! A dry run takes the first step, which makes all checks, and then stops. Whatever fails later, the same command can be repeated.
 //!
-//! Both commands examine the real nodes through `node_check`, and so does [`FolderDiagnosis`] for `ollin doctor`.
+//! Both commands examine the real nodes through `node_check`, and so does [`FolderReport`] for `ollin doctor`.
 
 // These macros panic if the reader has gone. `ollin_console` has the ones to use.
 #![deny(clippy::print_stdout, clippy::print_stderr)]
@@ -20,6 +20,6 @@ mod order;
 mod text;
 
 pub use back::{WayBackArgs, WayBackProgress, WayBackReport, migrate_back};
-pub use doctor::FolderDiagnosis;
+pub use doctor::FolderReport;
 pub use forward::{MoveArgs, MoveReport, create_cluster, migrate, raise_rules};
 pub use order::{MoveSteps, WayBackSteps};

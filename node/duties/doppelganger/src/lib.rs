@@ -55,6 +55,7 @@ pub use completeness::explains_tip;
 use gaps::Gaps;
 use other_signer::OtherSignerCheck;
 pub use other_signer::{OtherSigners, UnprovenAttestation};
+pub use proposal_stop::{OpenFindings, ProposalStopper, Testifier, Testimonies, Testimony, name_hash};
 pub use recent_use::{ObservedAttestation, RecentUse, Uncertainty, last_closed_slot};
 pub use record::{CheckpointSigners, RECENT_SLOTS, SignerRecord};
 pub use search::SignerSearch;

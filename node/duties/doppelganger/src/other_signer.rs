@@ -81,7 +81,8 @@ impl OtherSigners {
     /// Compares the findings of [`Self::watch`] with those of the other replicas, and stops the proposals of their keys, forever.
     /// `l1` is any of the cluster's rollups.
     pub async fn stop_proposals(&self, l1: &RollupBasics) -> ! {
-        ProposalStopper::run(self.log.clone(), self.open.clone(), self.rollups.clone(), l1).await
+        let endpoints = l1.endpoints().into_iter().map(|endpoint| endpoint.url_redacted).collect();
+        ProposalStopper::run(self.log.clone(), self.open.clone(), &self.rollups, endpoints).await
     }
 
     /// Compares each checkpoint in a rollup's record of recent signers with the signing log, forever.

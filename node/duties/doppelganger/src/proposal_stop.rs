@@ -12,21 +12,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use alloy_primitives::{Address, B256};
-use futures::future::join_all;
-use ollin_consensus::{ForeignAttestation, HoldError, MemberKind, ProvisionalChange, ServiceLink, SigningLog};
-use ollin_l1::RollupBasics;
-use ollin_link::{Audience, Service, ServiceRequest};
+use ollin_consensus::{ForeignAttestation, HoldError, ProvisionalChange, ServiceLink, SigningLog, runtime};
+use ollin_link::{Service, ServiceId};
 use ollin_protocol::units::{ReplicaId, Slot};
-use tokio::sync::{mpsc, watch};
-use tokio::time::timeout;
+use tokio::sync::watch;
 
 use agreement::{ReplicaFindings, SOURCES_NEEDED, Sources, sources};
 use provisional::{TESTIMONIES, second_endpoint_answers};
 pub(crate) use testimony::WatchedRollups;
-use testimony::{Testimony, name_hash};
+pub use testimony::{Testifier, Testimonies, Testimony, name_hash};
 
-/// The service between replicas. A request is empty, and the response is [`ReplicaFindings`].
-const FINDINGS: Service = Service { number: 21, version: 1, audience: Audience::FullMembers, queue: 16 };
+const FINDINGS: Service<(), ReplicaFindings> = Service::new(ServiceId::OtherSigners);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 const ROUND_INTERVAL: Duration = Duration::from_secs(1);
 /// The interval at which a replica without findings asks those whose endpoints it does not know yet.
@@ -42,7 +38,7 @@ const MAX_FINDINGS: usize = 1_024;
 
 /// This replica's findings that have not stopped their key yet. The handle is cheap to clone.
 #[derive(Clone, Default)]
-pub(crate) struct OpenFindings(watch::Sender<BTreeMap<FindingKey, OpenFinding>>);
+pub struct OpenFindings(watch::Sender<BTreeMap<FindingKey, OpenFinding>>);
 
 /// The identity of a finding: its slot, its rollup, its signing root and its attester. All but the last identify the checkpoint.
 type FindingKey = (Slot, Address, B256, Address);
@@ -63,14 +59,14 @@ struct OpenFinding {
 }
 
 /// The task that compares this replica's findings with those of the others. Each full replica runs one.
-pub(crate) struct ProposalStopper {
+pub struct ProposalStopper<'a, L1> {
     log: SigningLog,
-    link: ServiceLink,
+    link: ServiceLink<(), ReplicaFindings>,
     findings: OpenFindings,
     /// The scheme, host and port of each L1 endpoint of this replica.
     endpoints: BTreeSet<String>,
-    rollups: WatchedRollups,
-    testimony_link: ServiceLink,
+    l1: &'a L1,
+    testimony_link: ServiceLink<ForeignAttestation, Testimonies>,
     /// The latest response of each other replica. A replica that falls silent still has its endpoints.
     responses: BTreeMap<ReplicaId, ReplicaFindings>,
     /// The number of rounds since this replica last had no finding.
@@ -78,8 +74,9 @@ pub(crate) struct ProposalStopper {
 }
 
 impl OpenFindings {
-    pub(crate) fn add(&self, attestation: ForeignAttestation, expires_at: u64) {
-        let now = Instant::now();
+    /// Adds a finding, which is given up at the Unix time `expires_at`.
+    pub fn add(&self, attestation: ForeignAttestation, expires_at: u64) {
+        let now = runtime::now();
         let finding = OpenFinding {
             attestation,
             expires_at,
@@ -111,16 +108,17 @@ impl OpenFindings {
     }
 }
 
-impl ProposalStopper {
-    /// Answers the other replicas, and stops the keys for which enough sources agree, forever. `l1` has this replica's endpoints.
-    pub(crate) async fn run(log: SigningLog, findings: OpenFindings, rollups: WatchedRollups, l1: &RollupBasics) -> ! {
+impl<'a, L1: Testifier> ProposalStopper<'a, L1> {
+    /// Answers the other replicas, and stops the keys for which enough sources agree, forever. `endpoints` names those of `l1`.
+    pub async fn run(log: SigningLog, findings: OpenFindings, l1: &'a L1, endpoints: BTreeSet<String>) -> ! {
         let (testimony_link, inquiries) = log.link(TESTIMONIES);
         let (link, requests) = log.link(FINDINGS);
-        let endpoints = BTreeSet::from_iter(l1.endpoints().into_iter().map(|endpoint| endpoint.url_redacted));
-        let answering = answer(findings.clone(), endpoints.clone(), requests);
-        let (testifying, reviewing) =
-            (provisional::answer(rollups.clone(), inquiries), provisional::review(log.clone(), rollups.clone()));
-        let stopper = Self { log, link, findings, endpoints, rollups, testimony_link, responses: BTreeMap::new(), rounds: 0 };
+        let answering = requests.serve(|_, ()| Some(findings.to_response(&endpoints)));
+        let testifying = inquiries
+            .handle(TESTIMONIES.id.queue(), |inquiry| inquiry.reply.send_result_of(l1.testimonies(inquiry.message, None)));
+        let reviewing = provisional::review(log.clone(), l1);
+        let (findings, endpoints) = (findings.clone(), endpoints.clone());
+        let stopper = Self { log, link, findings, endpoints, l1, testimony_link, responses: BTreeMap::new(), rounds: 0 };
         tokio::join!(stopper.compare_in_rounds(), answering, testifying, reviewing).0
     }
 
@@ -129,7 +127,7 @@ impl ProposalStopper {
         loop {
             if !self.keep_open_findings() {
                 self.rounds = 0;
-                let is_idle = timeout(IDLE_INTERVAL, changes.wait_for(|findings| !findings.is_empty())).await.is_err();
+                let is_idle = runtime::timeout(IDLE_INTERVAL, changes.wait_for(|findings| !findings.is_empty())).await.is_err();
                 if is_idle {
                     self.learn_endpoints().await;
                 }
@@ -139,13 +137,13 @@ impl ProposalStopper {
             if let Err(error) = self.stop_agreed_keys().await {
                 tracing::warn!(%error, "cannot stop the proposals of a key that another signer uses, retrying");
             }
-            tokio::time::sleep(ROUND_INTERVAL).await;
+            runtime::sleep(ROUND_INTERVAL).await;
         }
     }
 
     /// Drops the findings that have expired or that can no longer stop anything. Returns true if any remain.
     fn keep_open_findings(&self) -> bool {
-        let now = ollin_clock::now().as_secs();
+        let now = self.l1.unix_time();
         let is_open = |one: &OpenFinding| now < one.expires_at && self.log.is_cause_for_stop(&one.attestation);
         self.findings.0.send_modify(|findings| findings.retain(|_, finding| is_open(finding)));
         !self.findings.0.borrow().is_empty()
@@ -155,18 +153,18 @@ impl ProposalStopper {
     /// after as long again as the finding has waited.
     async fn query_endpoints(&self) {
         let wanted = self.endpoints.len().min(SOURCES_NEEDED);
-        let is_due = |finding: &&OpenFinding| finding.shown_by.len() < wanted && finding.next_query <= Instant::now();
+        let is_due = |finding: &&OpenFinding| finding.shown_by.len() < wanted && finding.next_query <= runtime::now();
         let due = Vec::from_iter(self.findings.0.borrow().values().rev().filter(is_due).cloned());
         let mut by_checkpoint = BTreeMap::new();
         for finding in due {
             let testimonies = match by_checkpoint.entry(checkpoint_of(&finding.attestation)) {
                 Entry::Occupied(known) => known.into_mut(),
-                Entry::Vacant(unknown) => unknown.insert(self.rollups.testimonies(finding.attestation, None).await),
+                Entry::Vacant(unknown) => unknown.insert(self.l1.testimonies(finding.attestation, None).await),
             };
             let showing = testimonies.iter().filter(|(_, testimony)| **testimony == Testimony::Shows);
             self.findings.update(&finding.attestation, |finding| {
                 finding.shown_by.extend(showing.map(|(endpoint, _)| endpoint.clone()));
-                finding.next_query = Instant::now() + finding.found_at.elapsed();
+                finding.next_query = runtime::now() + runtime::elapsed(finding.found_at);
             });
         }
     }
@@ -174,17 +172,15 @@ impl ProposalStopper {
     /// Asks the replicas that have never answered. One of them may be down by the time that its endpoints matter.
     async fn learn_endpoints(&mut self) {
         let unknown = self.link.replicas().into_iter().filter(|id| !self.responses.contains_key(id));
-        let responses = join_all(unknown.map(|id| ask(&self.link, id))).await;
-        self.responses.extend(responses.into_iter().flatten());
+        self.responses.extend(self.link.ask_all(unknown.collect(), &(), REQUEST_TIMEOUT).await);
     }
 
     async fn stop_agreed_keys(&mut self) -> Result<(), HoldError> {
-        let full = self.log.leadership().members().into_iter().filter(|member| member.kind == MemberKind::Full);
-        let members = BTreeSet::from_iter(full.map(|member| member.id));
-        let own = self.log.replica();
-        let responses = join_all(members.iter().filter(|id| **id != own).map(|id| ask(&self.link, *id))).await;
-        let answering = Vec::from_iter(responses.iter().flatten().map(|(id, _)| *id));
-        self.responses.extend(responses.into_iter().flatten());
+        let (mut members, own) = (self.link.full_members(), self.log.replica());
+        let responses = self.link.ask_all(members.clone(), &(), REQUEST_TIMEOUT).await;
+        let answering = responses.keys().copied().collect();
+        members.insert(own);
+        self.responses.extend(responses);
         self.responses.insert(own, self.findings.to_response(&self.endpoints));
         self.responses.retain(|id, _| members.contains(id));
         self.rounds = self.rounds.saturating_add(1);
@@ -196,7 +192,7 @@ impl ProposalStopper {
         for finding in findings {
             match sources(&key(&finding.attestation), &self.responses, members.len(), awaits_silent) {
                 Sources::Enough => self.log.stop_proposals(finding.attestation, self.deadline()).await?,
-                Sources::OneEndpoint(only) if finding.next_inquiry <= Instant::now() => on_one_endpoint.push((finding, only)),
+                Sources::OneEndpoint(only) if finding.next_inquiry <= runtime::now() => on_one_endpoint.push((finding, only)),
                 Sources::OneEndpoint(_) | Sources::TooFew => {}
             }
         }
@@ -204,7 +200,11 @@ impl ProposalStopper {
     }
 
     /// Stops the key of each finding whose one endpoint has several times been the only one that answers.
-    async fn stop_provisionally(&self, findings: Vec<(OpenFinding, String)>, others: &[ReplicaId]) -> Result<(), HoldError> {
+    async fn stop_provisionally(
+        &self,
+        findings: Vec<(OpenFinding, String)>,
+        others: &BTreeSet<ReplicaId>,
+    ) -> Result<(), HoldError> {
         let mut by_checkpoint = BTreeMap::new();
         for (OpenFinding { attestation: cause, silences, .. }, only) in findings {
             let change = ProvisionalChange::Stop { cause, endpoint: name_hash(&only) };
@@ -214,13 +214,14 @@ impl ProposalStopper {
             let is_answered = match by_checkpoint.entry(checkpoint_of(&cause)) {
                 Entry::Occupied(known) => *known.get(),
                 Entry::Vacant(unknown) => {
-                    *unknown.insert(second_endpoint_answers((&self.rollups, &self.testimony_link), others, cause, &only).await)
+                    *unknown.insert(second_endpoint_answers((self.l1, &self.testimony_link), others.clone(), cause, &only).await)
                 }
             };
             let silences = if is_answered { 0 } else { silences + 1 };
             self.findings.update(&cause, |finding| {
-                let pause = if is_answered { finding.found_at.elapsed().min(LONGEST_INQUIRY_PAUSE) } else { ROUND_INTERVAL };
-                (finding.silences, finding.next_inquiry) = (silences, Instant::now() + pause);
+                let pause =
+                    if is_answered { runtime::elapsed(finding.found_at).min(LONGEST_INQUIRY_PAUSE) } else { ROUND_INTERVAL };
+                (finding.silences, finding.next_inquiry) = (silences, runtime::now() + pause);
             });
             if silences >= SILENCES_NEEDED {
                 self.log.change_provisional_stop(change, self.deadline()).await?;
@@ -230,21 +231,8 @@ impl ProposalStopper {
     }
 
     fn deadline(&self) -> Instant {
-        Instant::now() + self.log.pace().stretch(REQUEST_TIMEOUT)
+        runtime::now() + self.log.pace().stretch(REQUEST_TIMEOUT)
     }
-}
-
-async fn answer(findings: OpenFindings, endpoints: BTreeSet<String>, mut requests: mpsc::Receiver<ServiceRequest>) {
-    while let Some(ServiceRequest { reply, .. }) = requests.recv().await {
-        // An error only means that the other replica has stopped waiting.
-        drop(reply.send(FINDINGS.encode(&findings.to_response(&endpoints))));
-    }
-}
-
-async fn ask(link: &ServiceLink, replica: ReplicaId) -> Option<(ReplicaId, ReplicaFindings)> {
-    // The response gets a connection of its own. On a slow path it would otherwise hold up messages that a signature needs.
-    let response = link.ask_on(None, replica, &FINDINGS.encode(&()), REQUEST_TIMEOUT).await?.ok()?;
-    Some((replica, FINDINGS.decode(&response)?))
 }
 
 /// Returns what identifies the checkpoint of an attestation. A committee's attestations of one checkpoint need only one query.

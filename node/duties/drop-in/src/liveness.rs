@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use alloy_primitives::Address;
 use ollin_consensus::{LoginName, NodeId};
-use ollin_link::{Audience, Service};
+use ollin_link::ServiceId;
 use serde::{Deserialize, Serialize};
 
 use crate::exchange::SharedRecord;
@@ -139,7 +139,7 @@ impl HeardNodes {
 }
 
 impl SharedRecord for HeardNodes {
-    const SERVICE: Service = Service { number: 15, version: 1, audience: Audience::FullMembers, queue: 16 };
+    const SERVICE: ServiceId = ServiceId::HeardNodes;
 
     fn merge(&mut self, other: Self) {
         other.0.into_values().for_each(|node| self.add(node));
@@ -151,6 +151,8 @@ pub(crate) mod tests {
     use std::assert_matches;
 
     use ollin_fuzz::Fuzz;
+
+    use ollin_link::Message;
 
     use super::*;
 
@@ -197,8 +199,8 @@ pub(crate) mod tests {
 
     #[test]
     fn a_fuzzed_record_of_heard_nodes_changes_nothing_when_it_is_merged_again() {
-        Fuzz::new("heard-nodes").seeds([HeardNodes::SERVICE.encode(&heard("node", 1_000, Some(10))).to_vec()]).run(|bytes| {
-            let Some(received) = HeardNodes::SERVICE.decode::<HeardNodes>(bytes) else { return };
+        Fuzz::new("heard-nodes").seeds([Message::to_message(&heard("node", 1_000, Some(10))).to_vec()]).run(|bytes| {
+            let Some(received) = HeardNodes::from_message(bytes) else { return };
             let mut nodes = HeardNodes::default();
             nodes.merge(received.clone());
             let once = nodes.clone();

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use alloy_primitives::Address;
 use ollin_consensus::LoginName;
-use ollin_link::{Audience, Service};
+use ollin_link::ServiceId;
 use ollin_protocol::units::Slot;
 use serde::{Deserialize, Serialize};
 
@@ -124,7 +124,7 @@ impl NodeEvents {
 }
 
 impl SharedRecord for NodeEvents {
-    const SERVICE: Service = Service { number: 11, version: 1, audience: Audience::FullMembers, queue: 16 };
+    const SERVICE: ServiceId = ServiceId::NodeEvents;
 
     fn merge(&mut self, other: Self) {
         other.0.into_iter().take(MAX_EVENTS).for_each(|event| self.add(event));
@@ -134,6 +134,8 @@ impl SharedRecord for NodeEvents {
 #[cfg(test)]
 mod tests {
     use ollin_fuzz::Fuzz;
+
+    use ollin_link::Message;
 
     use super::*;
 
@@ -155,7 +157,7 @@ mod tests {
     #[test]
     fn another_replica_learns_each_event_for_its_login_and_rollup_until_it_expires() {
         let mut other = NodeEvents::default();
-        other.merge(NodeEvents::SERVICE.decode(&NodeEvents::SERVICE.encode(&one_of_each_kind())).unwrap());
+        other.merge(NodeEvents::from_message(&Message::to_message(&one_of_each_kind())).unwrap());
         let logins = [login("one"), login("two"), None];
         assert_eq!(logins.each_ref().map(|login| other.last_start(login.as_ref())), [Some(Duration::from_secs(1)), None, None]);
         assert_eq!(
@@ -182,8 +184,8 @@ mod tests {
     fn fuzzed_events_never_exceed_the_limit() {
         let mut full = NodeEvents::default();
         (0..2 * MAX_EVENTS).for_each(|number| full.record_start(login(&number.to_string()), Duration::ZERO));
-        Fuzz::new("node-events").seeds([NodeEvents::SERVICE.encode(&one_of_each_kind()).to_vec()]).run(|bytes| {
-            let Some(received) = NodeEvents::SERVICE.decode(bytes) else { return };
+        Fuzz::new("node-events").seeds([Message::to_message(&one_of_each_kind()).to_vec()]).run(|bytes| {
+            let Some(received) = NodeEvents::from_message(bytes) else { return };
             let mut events = full.clone();
             events.merge(received);
             assert_eq!(events.0.len(), MAX_EVENTS);

@@ -106,9 +106,9 @@ impl NodeReport {
 mod tests {
     use ollin_fuzz::Fuzz;
 
+    use ollin_link::Message;
+
     use super::*;
-    use crate::exchange::SharedRecord;
-    use crate::liveness::NodeAbilities;
 
     #[test]
     fn a_node_is_judged_by_what_it_tells_and_by_the_other_nodes_of_its_rollup() {
@@ -130,7 +130,7 @@ mod tests {
     fn a_stuck_state_travels_in_the_encodings_of_0_6_0() {
         let stuck = NodeReport { sync: Some(NodeSync::StuckState), checkpoint: Some(5), ..NodeReport::default() };
         assert!(stuck.to_statement().contains(r#""l1_time":0"#));
-        assert_eq!(NodeAbilities::SERVICE.encode(&stuck)[..], [1, 0, 0, 1, 0, 1, 5, 0, 0]);
+        assert_eq!(stuck.to_message()[..], [1, 0, 0, 1, 0, 1, 5, 0, 0]);
         let received = |report: NodeReport| NodeReport::from_statement(&report.to_statement()).unwrap().problem(&[], 100, None);
         assert_eq!(received(stuck), Some(NodeProblem::StuckState));
         assert_eq!(received(NodeReport { sync: Some(NodeSync::L1Time(0)), ..stuck }), Some(NodeProblem::LacksL1));

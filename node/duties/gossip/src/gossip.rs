@@ -8,7 +8,7 @@ use ollin_archiver::ArchiverHandle;
 use ollin_consensus::{ServiceLink, SigningLog};
 use ollin_keystore::Keystore;
 use ollin_l1::L1;
-use ollin_link::ServiceRequest;
+use ollin_link::Inbox;
 use ollin_mempool::Mempool;
 use ollin_p2p::{Inbound, NetworkHandle, NetworkView};
 use ollin_protocol::gossip::SigningDomain;
@@ -23,7 +23,7 @@ use tokio_util::sync::CancellationToken;
 use crate::board::Board;
 use crate::committees::{NearbyCommittees, SlotCommittee};
 use crate::gate::{Gate, SignedPart};
-use crate::mirror::{MIRROR, Mirror};
+use crate::mirror::{MIRROR, Mirror, MirrorBatch, MirrorStatus};
 use crate::outlet::{Outlet, Release};
 use crate::{evidence, serve, transactions};
 
@@ -62,7 +62,7 @@ pub struct GossipTasks {
     releases: mpsc::Receiver<Release>,
     foreign: mpsc::Receiver<SignedPart>,
     delegated: mpsc::Receiver<TxHash>,
-    questions: mpsc::Receiver<ServiceRequest>,
+    questions: Inbox<MirrorBatch, MirrorStatus>,
 }
 
 pub(crate) struct GossipState {
@@ -73,7 +73,7 @@ pub(crate) struct GossipState {
     pub(crate) committees: NearbyCommittees,
     pub(crate) outlet: Outlet,
     pub(crate) mirror: Mirror,
-    pub(crate) link: ServiceLink,
+    pub(crate) link: ServiceLink<MirrorBatch, MirrorStatus>,
     pub(crate) foreign: mpsc::Sender<SignedPart>,
     pub(crate) delegated: mpsc::Sender<TxHash>,
     /// The slot and signing root of the latest gossiped attestation by each key in the keystore. The gate writes them, and the

@@ -7,26 +7,24 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use futures::StreamExt;
 use futures::future::join_all;
 use futures::stream::FuturesUnordered;
-use futures::{StreamExt, stream};
-use ollin_link::{Audience, Service, ServiceRequest};
+use ollin_link::{Inbox, Service, ServiceId, ServiceRequest};
 use ollin_p2p::{PeerId, Siblings};
 use ollin_protocol::gossip::{GossipTopic, wrap_message};
 use ollin_protocol::tx::TxHash;
 use ollin_protocol::units::ReplicaId;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
 use crate::board::{Board, MessageSource};
 use crate::gate::Gate;
 use crate::gossip::GossipState;
 
-/// The service by which a replica copies its board to another replica. A request is a [`MirrorBatch`], and the response is a
-/// [`MirrorStatus`].
-pub(crate) const MIRROR: Service = Service { number: 5, version: 1, audience: Audience::FullMembers, queue: 16 };
+/// The service by which a replica copies its board to another replica.
+pub(crate) const MIRROR: Service<MirrorBatch, MirrorStatus> = Service::new(ServiceId::GossipMirror);
 
 /// The minimum interval between two batches of mirrored gossip messages to the same replica.
 const BATCH_INTERVAL: Duration = Duration::from_millis(20);
@@ -53,7 +51,7 @@ pub(crate) struct Mirror {
 
 /// A request that carries new gossip messages from one replica to another.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-struct MirrorBatch {
+pub(crate) struct MirrorBatch {
     /// Encoded proposals and attestations, each with its length prefix.
     messages: Vec<(GossipTopic, Bytes)>,
     /// A wallet's transaction that the receiver should gossip, because the sender has no peers.
@@ -62,7 +60,7 @@ struct MirrorBatch {
 
 /// The status that a replica returns in response to each batch of mirrored messages.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-struct MirrorStatus {
+pub(crate) struct MirrorStatus {
     /// The start time of the replica's process. A change means that the replica restarted and has an empty board.
     started_ns: u128,
     peer_id: Bytes,
@@ -87,7 +85,7 @@ impl Mirror {
         Self { started_ns: ollin_clock::now().as_nanos(), replicas: Mutex::default() }
     }
 
-    pub(crate) async fn run(&self, shared: &GossipState, gate: &Gate, questions: mpsc::Receiver<ServiceRequest>) {
+    pub(crate) async fn run(&self, shared: &GossipState, gate: &Gate, questions: Inbox<MirrorBatch, MirrorStatus>) {
         tokio::join!(self.answer(shared, gate, questions), self.feed_all(shared));
     }
 
@@ -100,18 +98,21 @@ impl Mirror {
     /// Passes a transaction to one replica that has peers, so that the replica gossips it.
     pub(crate) async fn delegate(&self, shared: &GossipState, hash: TxHash) {
         for (replica, _) in self.reachable_replicas().into_iter().filter(|(_, presence)| presence.has_peers) {
-            if ask(shared, replica, &MirrorBatch { messages: Vec::new(), publish: Some(hash) }).await.is_some() {
+            if shared
+                .link
+                .ask(replica, &MirrorBatch { messages: Vec::new(), publish: Some(hash) }, RESPONSE_TIMEOUT)
+                .await
+                .is_ok()
+            {
                 return;
             }
         }
     }
 
-    async fn answer(&self, shared: &GossipState, gate: &Gate, mut questions: mpsc::Receiver<ServiceRequest>) {
-        let answer_one = |ServiceRequest { from, bytes, reply }| async move {
-            let Some(MirrorBatch { messages, publish }) = MIRROR.decode(&bytes) else {
-                return tracing::debug!(%from, "cannot decode a batch of mirrored messages");
-            };
-            drop(reply.send(MIRROR.encode(&self.status(shared))));
+    async fn answer(&self, shared: &GossipState, gate: &Gate, questions: Inbox<MirrorBatch, MirrorStatus>) {
+        let answer_one = |request: ServiceRequest<MirrorBatch, MirrorStatus>| async move {
+            let MirrorBatch { messages, publish } = request.message;
+            request.reply.send(&self.status(shared));
             if let Some(hash) = publish {
                 // If the queue is full, the transaction is not gossiped and waits in the pool until this cluster proposes a
                 // block.
@@ -120,7 +121,7 @@ impl Mirror {
             join_all(messages.into_iter().map(|(topic, message)| gate.validate(topic, message.into(), MessageSource::Mirror)))
                 .await;
         };
-        stream::poll_fn(|context| questions.poll_recv(context)).for_each_concurrent(MAX_CONCURRENT_BATCHES, answer_one).await;
+        questions.handle(MAX_CONCURRENT_BATCHES, answer_one).await;
     }
 
     /// Copies the board to every connected replica, with one task for each. Also keeps the p2p layer updated with those replicas'
@@ -149,7 +150,7 @@ impl Mirror {
         let (mut board, mut cursor, mut process_and_term) = (shared.board.subscribe(), Cursor::default(), None);
         while shared.link.replicas().contains(&replica) {
             let (batch, sent) = next_batch(&board.borrow_and_update(), cursor);
-            let Some(presence) = ask(shared, replica, &batch).await else {
+            let Ok(presence) = shared.link.ask(replica, &batch, RESPONSE_TIMEOUT).await else {
                 sleep(HEARTBEAT_INTERVAL).await;
                 continue;
             };
@@ -198,10 +199,6 @@ impl Mirror {
     }
 }
 
-async fn ask(shared: &GossipState, replica: ReplicaId, batch: &MirrorBatch) -> Option<MirrorStatus> {
-    MIRROR.decode(&shared.link.ask(replica, &MIRROR.encode(batch), RESPONSE_TIMEOUT).await.ok()?)
-}
-
 /// Collects the oldest board messages that have not been sent to a replica yet, as many as fit in one batch. Also returns the
 /// sequence number of the last message that the batch covers.
 fn next_batch(board: &Board, cursor: Cursor) -> (MirrorBatch, u64) {
@@ -227,6 +224,8 @@ mod tests {
     use ollin_fuzz::Fuzz;
     use ollin_protocol::field::Fr;
     use ollin_protocol::gossip::ConsensusMessage;
+
+    use ollin_link::Message;
 
     use super::*;
     use crate::sample::{PROPOSER, attestation, block, recovered, terms};
@@ -265,12 +264,12 @@ mod tests {
             messages: vec![(GossipTopic::BlockProposal, Bytes::from_static(b"block"))],
             publish: Some(TxHash::default()),
         };
-        let seeds = [MIRROR.encode(&batch), MIRROR.encode(&MirrorStatus::default())];
+        let seeds = [batch.to_message(), MirrorStatus::default().to_message()];
         Fuzz::new("mirror-batch").seeds(seeds.map(Vec::from)).bytes_per_byte(128).run(|bytes| {
-            if let Some(batch) = MIRROR.decode::<MirrorBatch>(bytes) {
-                assert_eq!(MIRROR.decode(&MIRROR.encode(&batch)), Some(batch));
+            if let Some(batch) = MirrorBatch::from_message(bytes) {
+                assert_eq!(MirrorBatch::from_message(&batch.to_message()), Some(batch));
             }
-            let _ = MIRROR.decode::<MirrorStatus>(bytes);
+            let _ = MirrorStatus::from_message(bytes);
         });
     }
 }

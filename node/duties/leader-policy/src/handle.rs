@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-use futures::{StreamExt, stream};
 use ollin_consensus::{LinkError, ServiceLink, SigningLog};
-use ollin_link::{Lane, ServiceRequest};
+use ollin_link::{Inbox, ServiceRequest};
 use ollin_protocol::units::ReplicaId;
 use ollin_schema::RefusalCode;
 use ollin_schema::view::LeadershipSection;
@@ -19,7 +18,7 @@ const REMOTE_TIMEOUT: Duration = Duration::from_secs(10);
 #[derive(Clone)]
 pub struct LeaderPolicyHandle {
     pub(crate) log: SigningLog,
-    pub(crate) link: ServiceLink,
+    pub(crate) link: ServiceLink<LeaderChangeRequest, LeaderChangeResponse>,
     pub(crate) is_witness: bool,
     pub(crate) requests: mpsc::Sender<PolicyMessage>,
     pub(crate) view: watch::Receiver<LeadershipSection>,
@@ -64,15 +63,13 @@ impl LeaderPolicyHandle {
 
     /// Serves the requests that other replicas forward. They run concurrently, so that undoing a drain does not wait for the
     /// drain to finish.
-    pub(crate) async fn serve(&self, mut questions: mpsc::Receiver<ServiceRequest>) {
-        let serve_one = |ServiceRequest { bytes, reply, .. }| async move {
-            if !self.log.is_halted()
-                && let Some(ask) = REQUEST_SERVICE.decode(&bytes)
-            {
-                drop(reply.send(REQUEST_SERVICE.encode(&self.send_local(ask).await)));
+    pub(crate) async fn serve(&self, requests: Inbox<LeaderChangeRequest, LeaderChangeResponse>) {
+        let serve_one = async |ServiceRequest { message, reply, .. }: ServiceRequest<_, LeaderChangeResponse>| {
+            if !self.log.is_halted() {
+                reply.send(&self.send_local(message).await);
             }
         };
-        stream::poll_fn(|context| questions.poll_recv(context)).for_each_concurrent(REQUEST_SERVICE.queue, serve_one).await;
+        requests.handle(REQUEST_SERVICE.id.queue(), serve_one).await;
     }
 
     async fn send_remote(&self, to: ReplicaId, ask: LeaderChangeRequest) -> LeaderChangeResponse {
@@ -94,12 +91,9 @@ impl LeaderPolicyHandle {
             refuse(RefusalCode::Unknown, format!("replica {to} was asked and has not answered ({reason}): {advice}"))
         };
         let timeout = self.timeout.max(self.log.pace().stretch(REMOTE_TIMEOUT));
-        // Large messages of other services must not delay an operator's request.
-        let Some(outcome) = self.link.ask_on(Some(Lane::Heartbeat), to, &REQUEST_SERVICE.encode(&ask), timeout).await else {
-            return unknown("the request has timed out");
-        };
-        match outcome {
-            Ok(answer) => REQUEST_SERVICE.decode(&answer).unwrap_or_else(|| unknown("its response cannot be decoded")),
+        match self.link.ask(to, &ask, timeout).await {
+            Ok(answer) => answer,
+            Err(LinkError::Timeout { .. }) => unknown("the request has timed out"),
             Err(LinkError::Unknown { reason }) => unknown(&reason),
             Err(LinkError::Unreachable { reason }) => {
                 refuse(RefusalCode::Unreachable, format!("replica {to} does not answer: {reason}"))

@@ -6,17 +6,16 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::{join, join_all};
-use ollin_consensus::{MemberView, ServiceLink, SigningLog, runtime};
-use ollin_link::{Audience, Lane, Service, ServiceRequest};
+use ollin_consensus::{MemberView, ServiceLink, SigningLog, Timed, runtime};
+use ollin_link::{Service, ServiceId};
 use ollin_protocol::units::ReplicaId;
 use parking_lot::Mutex;
 
 use crate::fitness::{NetworkReport, NetworkView};
 use crate::timers::millis;
 
-/// The service between replicas. A request is empty. The response is the wall-clock time since the Unix epoch, and a
-/// [`NetworkReport`].
-pub(crate) const NETWORK_SERVICE: Service = Service { number: 13, version: 1, audience: Audience::Members, queue: 16 };
+/// The service between replicas. The response begins with the wall-clock time since the Unix epoch.
+const NETWORK_SERVICE: Service<(), (Duration, NetworkReport)> = Service::new(ServiceId::NetworkReports);
 const REQUEST_INTERVAL: Duration = Duration::from_secs(1);
 /// The time after which a response is discarded. A clock's offset is wrong by at most half of it. The pace extends it.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -45,21 +44,14 @@ impl NetworkReports {
 
     /// Asks the other members for their reports, and answers their requests. This never returns.
     pub(crate) async fn exchange(&self, wall_clock: impl Fn() -> Duration) {
-        let (link, mut requests) = self.log.link(NETWORK_SERVICE);
-        let answer = async {
-            while let Some(ServiceRequest { reply, .. }) = requests.recv().await {
-                // An error only means that the other replica has stopped waiting.
-                drop(reply.send(NETWORK_SERVICE.encode(&(wall_clock(), self.own()))));
-            }
-        };
+        let (link, requests) = self.log.link(NETWORK_SERVICE);
         let ask = async {
             loop {
-                let others = self.log.leadership().members().into_iter().filter(|member| member.id != self.log.replica());
-                join(join_all(others.map(|member| self.ask(&link, member.id, &wall_clock))), runtime::sleep(REQUEST_INTERVAL))
-                    .await;
+                let round = join_all(link.members().into_iter().map(|member| self.ask(&link, member, &wall_clock)));
+                join(round, runtime::sleep(REQUEST_INTERVAL)).await;
             }
         };
-        join(answer, ask).await;
+        join(requests.serve(|_, ()| Some((wall_clock(), self.own()))), ask).await;
     }
 
     pub(crate) fn update_own(&self, update: impl FnOnce(&mut NetworkReport)) {
@@ -94,21 +86,15 @@ impl NetworkReports {
         }
     }
 
-    async fn ask(&self, link: &ServiceLink, replica: ReplicaId, wall_clock: impl Fn() -> Duration) {
-        let sent = runtime::now();
-        // The usual connection for services may be blocked by a large message.
-        let Some(Ok(response)) =
-            link.ask_on(Some(Lane::Heartbeat), replica, &NETWORK_SERVICE.encode(&()), RESPONSE_TIMEOUT).await
-        else {
-            return;
-        };
-        // A timeout does not fire if the response arrives while this process is paused, so the delay is checked again.
-        let took = runtime::elapsed(sent);
-        let Some((time, report)) = NETWORK_SERVICE.decode(&response).filter(|_| took <= link.pace().extend(RESPONSE_TIMEOUT))
-        else {
-            return;
-        };
-        let clock_offset_ms = millis(time).checked_signed_diff(millis(wall_clock().saturating_sub(took / 2)));
-        self.others.lock().insert(replica, ReceivedReport { report, clock_offset_ms, at: runtime::now() });
+    async fn ask(
+        &self,
+        link: &ServiceLink<(), (Duration, NetworkReport)>,
+        replica: ReplicaId,
+        wall_clock: impl Fn() -> Duration,
+    ) {
+        let response = link.ask_within(replica, &(), link.pace().extend(RESPONSE_TIMEOUT)).await;
+        let Ok(Timed { value: (time, report), sent, received }) = response else { return };
+        let clock_offset_ms = millis(time).checked_signed_diff(millis(wall_clock().saturating_sub((received - sent) / 2)));
+        self.others.lock().insert(replica, ReceivedReport { report, clock_offset_ms, at: received });
     }
 }

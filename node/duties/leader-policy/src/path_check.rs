@@ -8,13 +8,13 @@ use std::time::{Duration, Instant};
 
 use futures::future::{join, join_all};
 use ollin_consensus::{LinkError, MemberView, ServiceLink, SigningLog, runtime};
-use ollin_link::{Audience, Service, ServiceRequest};
+use ollin_link::{Encoded, Service, ServiceId};
 use ollin_protocol::units::ReplicaId;
 
 use crate::network_reports::NetworkReports;
 
 /// The service between replicas. The response repeats the request.
-const ECHO_SERVICE: Service = Service { number: 14, version: 1, audience: Audience::Members, queue: 16 };
+const ECHO_SERVICE: Service<Encoded, Encoded> = Service::new(ServiceId::Echo);
 /// The size of a check's message. It fills a packet even on a network with jumbo frames.
 const MESSAGE_BYTES: usize = 10_000;
 /// The timeout of a check in a quick cluster. The pace extends it twice, for the handshake and for the message.
@@ -28,7 +28,7 @@ const FAILURES_TO_REPORT: u32 = 2;
 pub(crate) struct PathChecker {
     log: SigningLog,
     reports: NetworkReports,
-    link: ServiceLink,
+    link: ServiceLink<Encoded, Encoded>,
     /// The number of counted failures of each running member whose last check has failed.
     failures: BTreeMap<ReplicaId, u32>,
 }
@@ -36,13 +36,8 @@ pub(crate) struct PathChecker {
 impl PathChecker {
     /// Checks all paths once in each `interval`, and answers the other members' checks. This never returns.
     pub(crate) async fn run(log: SigningLog, reports: NetworkReports, interval: Duration) {
-        let (link, mut requests) = log.link(ECHO_SERVICE);
-        let answer = async {
-            while let Some(ServiceRequest { bytes, reply, .. }) = requests.recv().await {
-                // An error only means that the other replica has stopped waiting.
-                drop(reply.send(bytes));
-            }
-        };
+        let (link, requests) = log.link(ECHO_SERVICE);
+        let answer = requests.serve(|_, request| Some(request));
         join(answer, Self { log, reports, link, failures: BTreeMap::new() }.check_forever(interval)).await;
     }
 
@@ -79,11 +74,10 @@ impl PathChecker {
 
     /// Checks one path. A refusal counts as a response.
     async fn works(&self, member: ReplicaId) -> bool {
-        let message = vec![ECHO_SERVICE.version; MESSAGE_BYTES];
-        match self.link.ask_on(None, member, &message, self.log.pace().extend(CHECK_TIMEOUT)).await {
-            Some(Ok(_)) => true,
-            None | Some(Err(LinkError::Unreachable { .. })) => false,
-            Some(Err(_)) => !self.reports.view().has_report_of(member),
+        match self.link.ask(member, &Encoded(vec![1; MESSAGE_BYTES].into()), self.log.pace().extend(CHECK_TIMEOUT)).await {
+            Ok(_) => true,
+            Err(LinkError::Timeout { .. } | LinkError::Unreachable { .. }) => false,
+            Err(LinkError::NotServing | LinkError::Unknown { .. }) => !self.reports.view().has_report_of(member),
         }
     }
 

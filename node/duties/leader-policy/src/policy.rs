@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use ollin_consensus::{HandOverError, HandedOver, RaftTimers, SigningLog};
-use ollin_link::ServiceRequest;
+use ollin_link::Inbox;
 use ollin_protocol::units::{L1BlockNumber, ReplicaId};
 use ollin_schema::RefusalCode;
 use ollin_schema::view::{FitnessName, LeadershipSection, ReplicaFitness};
@@ -78,7 +78,7 @@ pub struct LeaderPolicy {
     requests: mpsc::Receiver<PolicyMessage>,
     /// The queue of leadership requests from other replicas, and the handle that forwards them to this loop. It is `None` once
     /// the loop has started.
-    remote_requests: Option<(LeaderPolicyHandle, mpsc::Receiver<ServiceRequest>)>,
+    remote_requests: Option<(LeaderPolicyHandle, Inbox<LeaderChangeRequest, LeaderChangeResponse>)>,
     view: watch::Sender<LeadershipSection>,
 }
 

@@ -5,22 +5,22 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
 use futures::future::{join, join_all};
 use ollin_consensus::{LogFitness, MemberKind, MemberSign, MemberView, Pace, ServiceLink, SigningLog, runtime};
-use ollin_link::{Audience, Lane, Service, ServiceRequest};
+use ollin_link::{Service, ServiceId, Versioned};
 use ollin_protocol::units::ReplicaId;
 use parking_lot::Mutex;
-use tokio::sync::{Notify, mpsc};
+use tokio::sync::Notify;
 
 use crate::fitness::{Assessment, ClusterBaseline, FitnessClass, HealthReport, NetworkView};
 use crate::network_reports::NetworkReports;
 use crate::timers::millis;
 
-/// The service that exchanges health reports. Both request and response are a [`HealthReport`] and the number of p2p peers.
-const REPORT_SERVICE: Service = Service { number: 2, version: 2, audience: Audience::Members, queue: 32 };
-/// Version 1 of that service, which lacks the number of peers. Release 0.9.0 sends it if p2p is off, and needs the response in it.
-const REPORT_SERVICE_WITHOUT_PEERS: Service = Service { version: 1, ..REPORT_SERVICE };
+const REPORT_SERVICE: Service<SentReport, SentReport> = Service::new(ServiceId::HealthReports);
+
+/// A report between replicas. Version 2 adds the number of p2p peers. Release 0.9.0 sends version 1 if p2p is off, and needs the
+/// response in it.
+pub(crate) type SentReport = Versioned<HealthReport, (HealthReport, Option<u16>)>;
 
 /// The interval between a replica's requests. A response carries a report too, so two arrive from each member in this time.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
@@ -81,7 +81,7 @@ impl HealthReports {
                 }
             }
         };
-        join(self.serve(questions), tell_all).await;
+        join(questions.serve(|from, request| self.answer(from, request)), tell_all).await;
     }
 
     /// Sets the parts of this replica's health report that concern L1, its keys and its disk. The signing log supplies the rest
@@ -167,18 +167,16 @@ impl HealthReports {
         responding.filter(|id| !known.last_requests.get(id).is_some_and(is_recent)).collect()
     }
 
-    async fn exchange_with(&self, link: &ServiceLink, to: ReplicaId) {
+    async fn exchange_with(&self, link: &ServiceLink<SentReport, SentReport>, to: ReplicaId) {
         // The others must notice that a halted replica takes no part, so it neither sends nor answers reports.
         if self.log.is_halted() {
             return;
         }
-        // Large messages of other services must not delay a report, because a member without reports counts as gone.
-        match link.ask_on(Some(Lane::Heartbeat), to, &encode(&self.own()), REPORT_TIMEOUT).await {
+        match link.ask(to, &with_peers(&self.own()), REPORT_TIMEOUT).await {
             // A halted replica of release 0.9.0 still answers envelopes.
-            Some(Ok(_)) if self.has_halted(to) => tracing::debug!(%to, "ignoring the health report of a halted replica"),
-            Some(Ok(answer)) => self.store_report(to, &answer),
-            Some(Err(error)) => tracing::debug!(%to, %error, "no response to our health report"),
-            None => tracing::debug!(%to, "no timely response to our health report"),
+            Ok(_) if self.has_halted(to) => tracing::debug!(%to, "ignoring the health report of a halted replica"),
+            Ok(answer) => self.store_report(to, answer),
+            Err(error) => tracing::debug!(%to, %error, "no response to our health report"),
         }
     }
 
@@ -189,24 +187,20 @@ impl HealthReports {
         newest.is_some_and(|member| matches!(member.sign, Some(MemberSign::Halted { .. } | MemberSign::EmptyStore)))
     }
 
-    async fn serve(&self, mut questions: mpsc::Receiver<ServiceRequest>) {
-        while let Some(ServiceRequest { from, bytes, reply }) = questions.recv().await {
-            if self.log.is_halted() {
-                continue;
-            }
-            self.known.lock().last_requests.insert(from, runtime::now());
-            // Ignore reports from a member that we cannot connect to. It could not be handed leadership, however healthy it is.
-            if self.log.leadership().members().iter().any(|member| member.id == from && member.is_responsive()) {
-                self.store_report(from, &bytes);
-            }
-            drop(reply.send(encode_response(&self.own(), &bytes)));
+    fn answer(&self, from: ReplicaId, request: SentReport) -> Option<SentReport> {
+        if self.log.is_halted() {
+            return None;
         }
+        self.known.lock().last_requests.insert(from, runtime::now());
+        // Ignore reports from a member that we cannot connect to. It could not be handed leadership, however healthy it is.
+        if self.log.leadership().members().iter().any(|member| member.id == from && member.is_responsive()) {
+            self.store_report(from, request.clone());
+        }
+        Some(in_version_of(&request, &self.own()))
     }
 
-    fn store_report(&self, from: ReplicaId, bytes: &[u8]) {
-        let Some(mut report) = decode(bytes) else {
-            return tracing::debug!(%from, "cannot decode a health report");
-        };
+    fn store_report(&self, from: ReplicaId, sent: SentReport) {
+        let mut report = received(sent);
         report.hand_overs_ms.truncate(HealthReport::MAX_HAND_OVERS);
         self.known.lock().others.insert(from, (report, runtime::now()));
         self.order_voters();
@@ -226,21 +220,19 @@ impl HealthReports {
     }
 }
 
-pub(crate) fn encode(report: &HealthReport) -> Bytes {
-    REPORT_SERVICE.encode(&(as_sent(report), report.peers))
+pub(crate) fn with_peers(report: &HealthReport) -> SentReport {
+    Versioned::V2((as_sent(report), report.peers))
 }
 
-/// Encodes `report` in the version of the `request` that it answers.
-fn encode_response(report: &HealthReport, request: &[u8]) -> Bytes {
-    if request.first() == Some(&REPORT_SERVICE_WITHOUT_PEERS.version) {
-        return REPORT_SERVICE_WITHOUT_PEERS.encode(&as_sent(report));
+fn in_version_of(request: &SentReport, report: &HealthReport) -> SentReport {
+    if matches!(request, Versioned::V1(_)) { Versioned::V1(as_sent(report)) } else { with_peers(report) }
+}
+
+pub(crate) fn received(sent: SentReport) -> HealthReport {
+    match sent {
+        Versioned::V1(report) => report,
+        Versioned::V2((report, peers)) => HealthReport { peers, ..report },
     }
-    encode(report)
-}
-
-pub(crate) fn decode(bytes: &[u8]) -> Option<HealthReport> {
-    let with_peers = REPORT_SERVICE.decode(bytes).map(|(report, peers)| HealthReport { peers, ..report });
-    with_peers.or_else(|| REPORT_SERVICE_WITHOUT_PEERS.decode(bytes))
 }
 
 fn as_sent(report: &HealthReport) -> HealthReport {
@@ -250,6 +242,8 @@ fn as_sent(report: &HealthReport) -> HealthReport {
 
 #[cfg(test)]
 mod tests {
+    use ollin_link::Message;
+
     use super::*;
 
     // The bytes of release 0.9.0. The fields end with the oldest and the newest supported version of the rules, 1 and 8.
@@ -257,23 +251,27 @@ mod tests {
     const WITH_P2P_OFF: &[u8] = &[2, 1, 0, 0, 0, 0, 1, 5, 0, 0, 0, 0, 0, 0, 1, 9, 1, 8, 0];
     const WITH_SEVEN_PEERS: &[u8] = &[2, 1, 0, 0, 0, 0, 1, 5, 0, 0, 0, 0, 0, 0, 1, 9, 1, 8, 1, 7];
 
+    fn sent(bytes: &[u8]) -> SentReport {
+        SentReport::from_message(bytes).unwrap()
+    }
+
     fn report(peers: Option<u16>) -> HealthReport {
-        let rules = REPORT_SERVICE.decode(&[REPORT_SERVICE.version, 1, 8]).unwrap();
+        let rules = Message::from_message(&[1, 1, 8]).unwrap();
         HealthReport { can_grant: true, l1_head: Some(5), hand_overs_ms: vec![9], rules, peers, ..HealthReport::default() }
     }
 
     #[test]
     fn a_report_is_sent_in_version_2_with_and_without_p2p() {
         for (peers, bytes) in [(None, WITH_P2P_OFF), (Some(7), WITH_SEVEN_PEERS)] {
-            assert_eq!(encode(&report(peers)), bytes);
-            assert_eq!(decode(bytes), Some(report(peers)));
+            assert_eq!(with_peers(&report(peers)).to_message(), bytes);
+            assert_eq!(received(sent(bytes)), report(peers));
         }
     }
 
     #[test]
     fn version_1_of_the_previous_release_is_read_and_answered_in_that_version() {
-        assert_eq!(decode(WITHOUT_PEERS), Some(report(None)));
-        assert_eq!(encode_response(&report(Some(7)), WITHOUT_PEERS), WITHOUT_PEERS);
-        assert_eq!(encode_response(&report(Some(7)), WITH_P2P_OFF), WITH_SEVEN_PEERS);
+        assert_eq!(received(sent(WITHOUT_PEERS)), report(None));
+        assert_eq!(in_version_of(&sent(WITHOUT_PEERS), &report(Some(7))).to_message(), WITHOUT_PEERS);
+        assert_eq!(in_version_of(&sent(WITH_P2P_OFF), &report(Some(7))).to_message(), WITH_SEVEN_PEERS);
     }
 }

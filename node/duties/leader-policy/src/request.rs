@@ -1,12 +1,11 @@
 //! Defines an operator's leadership requests and their responses. A request is forwarded to the replica that can carry it out.
 
-use ollin_link::{Audience, Service};
+use ollin_link::{Service, ServiceId};
 use ollin_protocol::units::ReplicaId;
 use ollin_schema::{CommandRefused, RefusalCode};
 use serde::{Deserialize, Serialize};
 
-/// The service between replicas that carries a [`LeaderChangeRequest`] and returns a [`LeaderChangeResponse`].
-pub(crate) const REQUEST_SERVICE: Service = Service { number: 3, version: 1, audience: Audience::FullMembers, queue: 16 };
+pub(crate) const REQUEST_SERVICE: Service<LeaderChangeRequest, LeaderChangeResponse> = Service::new(ServiceId::LeaderChanges);
 
 /// An operator's request to change which replica leads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

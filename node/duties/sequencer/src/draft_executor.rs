@@ -12,11 +12,10 @@ use ollin_l1::L1;
 use ollin_link::ServiceRequest;
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::{BlockIndex, Slot};
-use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
-use crate::draft_sender::{DRAFT_SERVICE, Draft, NotReady};
+use crate::draft_sender::{Draft, DraftInbox, NotReady};
 use crate::outcome::Interrupt;
 
 /// The time that a follower may spend catching up with the leader's view of L1 before it executes a draft.
@@ -38,7 +37,7 @@ pub(crate) fn draft_timeout(schedule: &Schedule, round_trip: Duration) -> Durati
 
 /// A task that executes the leader's drafts with this replica's own view of L1. It claims and signs nothing.
 pub struct DraftExecutor {
-    drafts: mpsc::Receiver<ServiceRequest>,
+    drafts: DraftInbox,
     log: SigningLog,
     view: L1View,
     executor: Executor,
@@ -46,7 +45,7 @@ pub struct DraftExecutor {
 
 impl DraftExecutor {
     /// Creates the task from the queue of drafts that [`crate::DraftSender::open`] returns. [`Self::run`] executes them.
-    pub fn new(drafts: mpsc::Receiver<ServiceRequest>, log: SigningLog, l1: L1, executor: Executor) -> Self {
+    pub fn new(drafts: DraftInbox, log: SigningLog, l1: L1, executor: Executor) -> Self {
         Self { drafts, log, view: L1View { l1, archiver: executor.archiver().clone() }, executor }
     }
 
@@ -61,13 +60,11 @@ impl DraftExecutor {
     }
 }
 
-async fn answer_drafts(mut drafts: mpsc::Receiver<ServiceRequest>, view: &L1View, executor: &Executor) {
-    while let Some(ServiceRequest { bytes, mut reply, .. }) = drafts.recv().await {
-        let Some(draft) = Draft::decode(&bytes) else { continue };
-        tokio::select! {
-            // Stop executing, because the leader is no longer waiting for this response.
-            () = reply.closed() => {}
-            answer = rehearse(view, executor, draft) => drop(reply.send(DRAFT_SERVICE.encode(&answer))),
+async fn answer_drafts(DraftInbox(mut drafts): DraftInbox, view: &L1View, executor: &Executor) {
+    loop {
+        let ServiceRequest { message, reply, .. } = drafts.next().await;
+        if let Some(draft) = Draft::checked(message) {
+            reply.send_result_of(rehearse(view, executor, draft)).await;
         }
     }
 }

@@ -9,13 +9,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
-use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use ollin_builder::DraftResult;
 use ollin_builder::claims::SlotClaims;
 use ollin_consensus::{MemberKind, MemberView, ServiceLink, SigningLog};
-use ollin_link::{Audience, Service, ServiceRequest};
+use ollin_link::{Inbox, Service, ServiceId, Versioned};
 use ollin_planted::{Fault, planted};
 use ollin_protocol::chain::MAX_BLOCKS_PER_CHECKPOINT;
 use ollin_protocol::field::Fr;
@@ -23,14 +22,12 @@ use ollin_protocol::payload::{CheckpointPayload, DutyPayload};
 use ollin_protocol::units::{ReplicaId, Slot};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use tokio::sync::mpsc;
 
-/// Version 1 of the service by which the leader sends drafts to followers. Every response has this version, and is a
-/// `Result<DraftResult, NotReady>`. Only release 0.9.0 sends a request in it, which is the proposer's address and a single-block
-/// checkpoint.
-pub(crate) const DRAFT_SERVICE: Service = Service { number: 4, version: 1, audience: Audience::FullMembers, queue: 4 };
-/// Version 2 of that service, whose request is a [`Draft`]. The leader sends one for each block.
-const BLOCK_DRAFT_SERVICE: Service = Service { version: 2, ..DRAFT_SERVICE };
+const DRAFT_SERVICE: Service<SentDraft, DraftResponse> = Service::new(ServiceId::Drafts);
+
+/// A draft between replicas. Only release 0.9.0 sends version 1, which is the proposer and a checkpoint of one block.
+pub(crate) type SentDraft = Versioned<(Address, CheckpointPayload), Draft>;
+pub(crate) type DraftResponse = Result<DraftResult, NotReady>;
 
 /// The number of recent slots for which the leader remembers whether another replica rehearsed all of the slot's drafts.
 const MAX_TRACKED_SLOTS: usize = 32;
@@ -84,32 +81,32 @@ struct Unprotected(Vec<DraftFailure>);
 #[derive(Clone)]
 pub struct DraftSender {
     log: SigningLog,
-    link: ServiceLink,
+    link: ServiceLink<SentDraft, DraftResponse>,
     slots: Arc<Mutex<BTreeMap<Slot, Protection>>>,
 }
 
+/// The queue of the drafts that other replicas send.
+pub struct DraftInbox(pub(crate) Inbox<SentDraft, DraftResponse>);
+
 impl Draft {
-    /// Decodes a draft of either version. Returns `None` if it is malformed or exceeds the protocol's limits.
-    pub(crate) fn decode(message: &[u8]) -> Option<Self> {
-        let single =
-            |(proposer, checkpoint): (Address, CheckpointPayload)| Self { proposer, claims: SlotClaims::single(checkpoint) };
-        let draft = DRAFT_SERVICE.decode(message).map(single).or_else(|| BLOCK_DRAFT_SERVICE.decode(message))?;
+    /// Returns the draft of either version, unless it exceeds the protocol's limits.
+    pub(crate) fn checked(sent: SentDraft) -> Option<Self> {
+        let draft = match sent {
+            Versioned::V1((proposer, checkpoint)) => Self { proposer, claims: SlotClaims::single(checkpoint) },
+            Versioned::V2(draft) => draft,
+        };
         let SlotClaims { blocks, checkpoint } = draft.claims.clone();
         let fits = (1..=MAX_BLOCKS_PER_CHECKPOINT).contains(&blocks.len());
         let mut payloads = blocks.into_iter().map(DutyPayload::Block).chain(checkpoint.map(DutyPayload::Checkpoint));
         (fits && payloads.all(|payload| payload.check().is_ok())).then_some(draft)
     }
-
-    fn encode(&self) -> Bytes {
-        BLOCK_DRAFT_SERVICE.encode(self)
-    }
 }
 
 impl DraftSender {
     /// Opens the draft service. Returns the sending handle, and the queue of drafts that other replicas send from now on.
-    pub fn open(log: SigningLog) -> (Self, mpsc::Receiver<ServiceRequest>) {
+    pub fn open(log: SigningLog) -> (Self, DraftInbox) {
         let (link, drafts) = log.link(DRAFT_SERVICE);
-        (Self { log, link, slots: Arc::default() }, drafts)
+        (Self { log, link, slots: Arc::default() }, DraftInbox(drafts))
     }
 
     fn note(&self, slot: Slot, protection: Protection) {
@@ -160,7 +157,7 @@ impl DraftSender {
 
     /// Returns the first other replica whose result for `draft` matches `own`.
     async fn first_ready(&self, draft: &Draft, own: &DraftResult, wait: Duration) -> Result<ReplicaId, Unprotected> {
-        let message = draft.encode();
+        let message = SentDraft::V2(draft.clone());
         let mut asked: FuturesUnordered<_> =
             self.successors().map(|member| self.executed_by(member.id, &message, wait)).collect();
         let mut lacks = Vec::new();
@@ -179,7 +176,7 @@ impl DraftSender {
     async fn executed_by(
         &self,
         replica: ReplicaId,
-        message: &[u8],
+        message: &SentDraft,
         wait: Duration,
     ) -> Result<(ReplicaId, DraftResult), DraftFailure> {
         let lack = |reason: &dyn fmt::Display| DraftFailure::NotReady {
@@ -187,11 +184,7 @@ impl DraftSender {
             reason: reason.to_string().chars().take(MAX_REASON_CHARS).collect(),
         };
         // The slot sets this limit, so the pace must not extend it.
-        let answer = ollin_consensus::runtime::timeout(wait, self.link.ask(replica, message, wait)).await;
-        let answer = answer.map_err(|_| lack(&format_args!("none within {} ms", wait.as_millis())))?;
-        let answer = answer.map_err(|error| lack(&error))?;
-        let answer: Result<DraftResult, NotReady> =
-            DRAFT_SERVICE.decode(&answer).ok_or_else(|| lack(&"an answer of another kind"))?;
+        let answer = self.link.ask_within(replica, message, wait).await.map_err(|error| lack(&error))?.value;
         Ok((replica, answer.map_err(|refusal| lack(&refusal))?))
     }
 

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use ollin_consensus::{ServiceLink, SigningLog};
-use ollin_link::{Audience, MAX_ENVELOPE_BYTES, Service, ServiceRequest};
+use ollin_link::{Encoded, MAX_ENVELOPE_BYTES, Message, Service, ServiceId, ServiceRequest};
 use ollin_protocol::units::ReplicaId;
 use ollin_schema::{AdminCommand, CommandRefused, DutiesRequest, NodeDrainAction, NodeDrainRequest, RefusalCode};
 use serde::de::DeserializeOwned;
@@ -18,8 +18,9 @@ use tokio::time::timeout;
 use crate::context::AdminContext;
 use crate::refusal::refused;
 
-/// Each message is a string of JSON, because the admin port's types have optional fields that postcard cannot encode.
-const SERVICE: Service = Service { number: 17, version: 1, audience: Audience::FullMembers, queue: 16 };
+/// Each message is a string of JSON, because the admin port's types have optional fields that postcard cannot encode. The response
+/// to a probe has no bytes at all.
+const SERVICE: Service<String, Encoded> = Service::new(ServiceId::AdminCommands);
 /// The size up to which a command is forwarded. The response may be almost three times as large.
 const MAX_COMMAND_BYTES: usize = MAX_ENVELOPE_BYTES / 3;
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -48,7 +49,7 @@ struct LeaderResponse<T> {
 #[derive(Clone)]
 struct Forwarder {
     log: SigningLog,
-    link: ServiceLink,
+    link: ServiceLink<String, Encoded>,
     /// The queue of the commands that this replica carries out itself.
     local: mpsc::Sender<AdminCommand>,
 }
@@ -59,10 +60,10 @@ pub(crate) async fn route(context: &AdminContext, mut commands: mpsc::Receiver<A
     let (link, mut requests) = context.log.link(SERVICE);
     let (forwarder, mut tasks) = (Forwarder { log: context.log.clone(), link, local }, JoinSet::new());
     loop {
-        let has_room = tasks.len() < SERVICE.queue;
+        let has_room = tasks.len() < SERVICE.id.queue();
         tokio::select! {
             Some(_) = tasks.join_next() => {}
-            Some(request) = requests.recv(), if has_room => drop(tasks.spawn(forwarder.clone().answer(request))),
+            request = requests.next(), if has_room => drop(tasks.spawn(forwarder.clone().answer(request))),
             command = commands.recv(), if has_room => {
                 let Some(command) = command else { return };
                 let leader = context.log.view().leader.filter(|leader| *leader != context.log.replica() && context.chain().is_ok());
@@ -109,14 +110,15 @@ impl Forwarder {
         let not_sent = |cause: &str| {
             refused(RefusalCode::NotLeader, format!("replica {leader} leads, but {cause}: ask it, at its admin port"))
         };
-        let message = encode(command);
+        let message = to_json(command);
         if message.len() > MAX_COMMAND_BYTES {
             return Err(not_sent("this command names too many attesters to be forwarded"));
         }
-        if self.link.ask(leader, &encode(&ForwardedCommand::Probe), PROBE_TIMEOUT).await.is_err() {
+        if self.link.ask(leader, &to_json(&ForwardedCommand::Probe), PROBE_TIMEOUT).await.is_err() {
             return Err(not_sent("it is busy or cannot be reached"));
         }
-        let response = self.link.ask(leader, &message, LEADER_TIMEOUT).await.ok().and_then(|bytes| decode(&bytes));
+        let response = self.link.ask(leader, &message, LEADER_TIMEOUT).await.ok();
+        let response = response.and_then(|response| serde_json::from_str(&String::from_message(&response.0)?).ok());
         let LeaderResponse::<T> { result, applied } = response.ok_or_else(|| {
             let advice = "it may still carry the command out, so list the duties before asking again";
             refused(RefusalCode::Unknown, format!("replica {leader} leads, and has not answered: {advice}"))
@@ -134,9 +136,9 @@ impl Forwarder {
     }
 
     /// Answers another replica. A request that is not understood is dropped, which refuses it.
-    async fn answer(self, ServiceRequest { from, bytes, reply }: ServiceRequest) {
-        let response = match decode(&bytes) {
-            Some(ForwardedCommand::Probe) => Some(Vec::new()),
+    async fn answer(self, ServiceRequest { from, message, reply }: ServiceRequest<String, Encoded>) {
+        let response = match serde_json::from_str(&message).ok() {
+            Some(ForwardedCommand::Probe) => Some(Encoded::default()),
             Some(ForwardedCommand::Duties(request)) if needs_leader(&request) => {
                 self.execute(from, |reply| AdminCommand::Duties { request, reply }).await
             }
@@ -146,25 +148,20 @@ impl Forwarder {
             Some(ForwardedCommand::Duties(_)) | None => None,
         };
         if let Some(response) = response {
-            // An error only means that the other replica has stopped waiting.
-            drop(reply.send(response.into()));
+            reply.send(&response);
         }
     }
 
     /// Carries out a command of the replica `from`, and returns the encoded response. Returns `None` if this replica is stopping.
-    async fn execute<T: Serialize>(&self, from: ReplicaId, command: impl FnOnce(Reply<T>) -> AdminCommand) -> Option<Vec<u8>> {
+    async fn execute<T: Serialize>(&self, from: ReplicaId, command: impl FnOnce(Reply<T>) -> AdminCommand) -> Option<Encoded> {
         tracing::info!(%from, "another replica has forwarded an admin command");
         let (reply, result) = oneshot::channel();
         self.local.send(command(reply)).await.ok()?;
         let result = result.await.ok()?;
-        Some(encode(&LeaderResponse { result, applied: *self.log.applied().borrow() }))
+        Some(Encoded(to_json(&LeaderResponse { result, applied: *self.log.applied().borrow() }).to_message()))
     }
 }
 
-fn encode(message: &impl Serialize) -> Vec<u8> {
-    SERVICE.encode(&serde_json::to_string(message).expect("the admin port's types are JSON")).into()
-}
-
-fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
-    serde_json::from_str(&SERVICE.decode::<String>(bytes)?).ok()
+fn to_json(message: &impl Serialize) -> String {
+    serde_json::to_string(message).expect("the admin port's types are JSON")
 }

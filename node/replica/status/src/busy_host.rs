@@ -2,7 +2,7 @@
 //! network or L1 for that.
 
 use ollin_consensus::Slowness;
-use ollin_schema::view::{ClusterStatus, L1Section, RestartEffect, StatusWarning, WarningCode};
+use ollin_schema::view::{ClusterStatus, L1Section, RestartEffect, StatusWarning, WarningCause, WarningCode};
 
 /// The greatest age of L1's head, in seconds, that waits for the processor explain. An older head is a fault of its own.
 const MAX_EXPLAINED_HEAD_AGE_S: i64 = 60;
@@ -15,17 +15,13 @@ pub(crate) fn explains_l1_delays(slowness: &Slowness, l1: &L1Section) -> bool {
 /// Puts one warning in the place of those that it explains, if this replica waits for the processor. A fault behind them may be real,
 /// so the new warning holds a restart of the other replicas if one of them did.
 pub(crate) fn replace_warnings(status: &mut ClusterStatus, slowness: &Slowness) {
-    use WarningCode::{
-        L1Endpoint, NoSuccessor, NotReached, PathFails, SignerSearch, SlashingUnreadable, TimeBorrowed, Unreachable,
-    };
     if !slowness.waits_for_processor {
         return;
     }
     let is_l1_explained = explains_l1_delays(slowness, &status.l1);
     let explained = Vec::from_iter(status.warnings.extract_if(.., |StatusWarning { code, .. }| {
-        let blames_network = matches!(code, PathFails | NotReached | Unreachable | NoSuccessor);
-        let blames_l1 = matches!(code, L1Endpoint | TimeBorrowed | SignerSearch | SlashingUnreadable);
-        blames_network || (blames_l1 && is_l1_explained)
+        let causes = code.meaning().explained_by;
+        causes.contains(&WarningCause::BusyHost) || (is_l1_explained && causes.contains(&WarningCause::BusyHostAtL1))
     }));
     let holds_restart = explained.iter().any(|warning| warning.code.meaning().restart == RestartEffect::HoldsRestart);
     let code = if holds_restart { WarningCode::StarvedHost } else { WarningCode::BusyHost };
@@ -47,13 +43,13 @@ mod tests {
         BusyHost, Frozen, L1Endpoint, NotReached, PathFails, PortsClosed, StarvedHost, TimeBorrowed, Unreachable,
     };
     use super::*;
-    use crate::failover::tests::healthy;
+    use ollin_judgement::sample::well;
 
     const BUSY: Slowness =
         Slowness { round_trip: None, sync: None, stall: Duration::from_millis(450), waits_for_processor: true };
 
     fn shown(codes: &[WarningCode], slowness: &Slowness, head_age_s: Option<i64>) -> Vec<WarningCode> {
-        let mut status = healthy();
+        let mut status = well();
         status.l1.clock_skew_s = head_age_s;
         status.warnings.extend(codes.iter().map(|code| StatusWarning { code: code.clone(), message: String::new() }));
         replace_warnings(&mut status, slowness);

@@ -73,46 +73,13 @@ fn no_successor(status: &ClusterStatus) -> Option<String> {
 }
 
 #[cfg(test)]
-pub(crate) mod tests {
-    use ollin_protocol::units::ReplicaId;
-    use ollin_schema::view::{DutyState, MemberStatus, RoleName};
+mod tests {
+    use ollin_judgement::sample::well;
 
     use super::*;
 
-    /// Returns the status of replica 1, which leads a healthy cluster of three.
-    pub(crate) fn healthy() -> ClusterStatus {
-        let mut status = ClusterStatus { phase: ClusterPhase::Open, leader: Some(ReplicaId::new(1)), ..ClusterStatus::default() };
-        status.attesters.push(alloy_primitives::Address::ZERO);
-        (status.replica.id, status.replica.role, status.replica.duty_state) =
-            (ReplicaId::new(1), RoleName::Leader, DutyState::Active);
-        for raft_id in 1..=3 {
-            let (id, reachable, lag) = (ReplicaId::new(raft_id), Some(true), Some(0));
-            status.members.push(MemberStatus {
-                id,
-                raft_id,
-                address: None,
-                voter: true,
-                witness: false,
-                reachable,
-                condition: None,
-                rules: None,
-                version: None,
-                lag,
-            });
-            let class = Some(FitnessName::Fit);
-            status.leadership.replicas.push(ReplicaFitness {
-                id,
-                class,
-                reasons: Vec::new(),
-                age_ms: Some(0),
-                round_trip_us: None,
-            });
-        }
-        status
-    }
-
     fn with_unable(indexes: &[usize]) -> ClusterStatus {
-        let mut status = healthy();
+        let mut status = well();
         for index in indexes {
             let report = &mut status.leadership.replicas[*index];
             (report.class, report.reasons) = (Some(FitnessName::Unable), vec!["its archiver is stuck".to_owned()]);
@@ -155,14 +122,14 @@ pub(crate) mod tests {
         };
         assert!(codes(&with_unable(&[1, 2]), true, 0).is_empty());
         assert_eq!(codes(&with_unable(&[1, 2]), true, 1), [WarningCode::NoSuccessor, WarningCode::NotReached]);
-        assert_eq!(codes(&healthy(), true, 2), [WarningCode::NotReached]);
+        assert_eq!(codes(&well(), true, 2), [WarningCode::NotReached]);
         assert!(codes(&with_unable(&[1, 2]), false, 3).is_empty());
     }
 
     #[test]
     fn a_slow_replica_waits_longer_before_it_blames_the_firewall() {
         let (mut tracker, start) = (FailoverWarnings::default(), Instant::now());
-        let mut slow = healthy();
+        let mut slow = well();
         slow.leadership.timers.pace = 4.0.into();
         let counts = [0, 3, 4].map(|delays| tracker.poll(&slow, true, start + REPORT_DELAY * delays).len());
         assert_eq!(counts, [0, 0, 1]);

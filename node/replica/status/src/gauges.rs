@@ -9,6 +9,7 @@ use std::time::Instant;
 use metrics::gauge;
 use metrics_exporter_prometheus::PrometheusBuilder;
 use ollin_duty_monitor::streak::{MissStreak, StreakFeed};
+use ollin_judgement::Facts;
 use ollin_keystore::{CertificateValidity, Keystore};
 use ollin_schema::view::{ClusterStatus, OfficialNodesSection, SlashingStage};
 use ollin_telemetry::metric;
@@ -63,7 +64,7 @@ impl StatusGauges {
 
 fn set_health(status: &ClusterStatus, streak: Option<MissStreak>) {
     gauge!("ollin_health").set(status.health.verdict.exit_code());
-    gauge!("ollin_quorum").set(u8::from(crate::readiness::has_quorum(status)));
+    gauge!("ollin_quorum").set(u8::from(Facts::of(status).is_in_quorum()));
     gauge!("ollin_can_sign").set(u8::from(status.signing.can_sign));
     for warning in &status.warnings {
         gauge!("ollin_warning", "code" => warning.code.to_string()).set(1);
@@ -123,19 +124,15 @@ mod tests {
     use ollin_schema::view::{PublisherBalance, SlashingSection, SlashingTarget, StatusWarning, WarningCode};
 
     use super::*;
-    use crate::failover::tests::healthy;
+    use ollin_judgement::sample::{judged, well};
 
     #[test]
     fn gauges_reflect_cluster_status_and_stale_series_are_removed() {
-        let mut troubled = healthy();
+        let mut troubled = well();
         troubled.warnings.push(StatusWarning { code: WarningCode::Drained, message: String::new() });
         troubled.publishers.push(PublisherBalance { address: Address::ZERO, balance_wei: 250_000_000_000_000_000 });
         (troubled.members[1].lag, troubled.members[2].reachable) = (Some(7), Some(false));
         troubled.leadership.timers.pace = 2.5.into();
-        let judged = |mut status: ClusterStatus| {
-            status.signing.can_sign = true;
-            ClusterStatus { health: ollin_schema::view::ClusterHealth::from_status(&status), ..status }
-        };
         let (send, status) = watch::channel(judged(troubled));
         let certificates = vec![CertificateValidity { name: "replica", not_before: 0, not_after: 1_893_456_000 }];
         let gauges = StatusGauges { status, streak: watch::channel(None).1, certificates, keystore: None, reads_l1_since: None };
@@ -155,11 +152,11 @@ mod tests {
             r#"ollin_duties_missed_in_a_row{reason="none"} 0"#,
         ];
         assert_shows(&present, r#"member="3""#);
-        send.send_replace(judged(healthy()));
+        send.send_replace(judged(well()));
         assert_shows(&["ollin_health 0", "ollin_quorum 1"], "ollin_warning");
-        send.send_replace(judged(ClusterStatus { leader: None, members: Vec::new(), ..healthy() }));
+        send.send_replace(judged(ClusterStatus { leader: None, members: Vec::new(), ..well() }));
         assert_shows(&["ollin_health 2", "ollin_quorum 0"], "ollin_member_lag_entries");
-        send.send_replace(judged(ClusterStatus { halted: Some("its store is empty".to_owned()), ..healthy() }));
+        send.send_replace(judged(ClusterStatus { halted: Some("its store is empty".to_owned()), ..well() }));
         assert_shows(&["ollin_health 1", "ollin_quorum 0"], "ollin_warning");
     }
 
@@ -169,7 +166,7 @@ mod tests {
         let open = SlashingTarget { round: 9, stage: SlashingStage::Open, votes: 7, ..agreed };
         let slashing = vec![SlashingSection { targets: vec![agreed, open], ..Default::default() }];
         let recorder = PrometheusBuilder::new().build_recorder();
-        metrics::with_local_recorder(&recorder, || set_slashing(&ClusterStatus { slashing, ..healthy() }));
+        metrics::with_local_recorder(&recorder, || set_slashing(&ClusterStatus { slashing, ..well() }));
         let text = recorder.handle().render();
         for wanted in ["ollin_slashing_votes 65", "ollin_slashing_open_votes 7", r#"ollin_slashing_agreed{round="3"} 1"#] {
             assert!(text.lines().any(|line| line == wanted), "{text}");

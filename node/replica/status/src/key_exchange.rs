@@ -8,7 +8,7 @@ use alloy_primitives::{B256, keccak256};
 use futures::future::{join, join_all};
 use ollin_consensus::{MemberKind, ServiceLink, SigningLog};
 use ollin_keystore::{AttesterEntry, Keystore};
-use ollin_link::{Audience, Service, ServiceRequest};
+use ollin_link::{Encoded, Message, Service, ServiceId};
 use ollin_protocol::units::ReplicaId;
 use ollin_schema::view::KeyRole;
 use serde::{Deserialize, Serialize};
@@ -16,7 +16,7 @@ use tokio::sync::watch;
 
 use crate::key_comparison::{KeyComparison, KeyList};
 
-const KEYS_SERVICE: Service = Service { number: 19, version: 1, audience: Audience::Members, queue: 16 };
+const KEYS_SERVICE: Service<KeysRequest, Encoded> = Service::new(ServiceId::Keys);
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 /// The maximum size of another replica's list, which allows for over 40,000 keys.
@@ -38,7 +38,7 @@ struct HashedKeyList {
 
 /// Keeps `comparison` current, forever. A replica without a `keystore` only asks.
 pub(crate) async fn run(log: SigningLog, keystore: Option<Arc<Keystore>>, comparison: watch::Sender<KeyComparison>) {
-    let (link, mut requests) = log.link(KEYS_SERVICE);
+    let (link, requests) = log.link(KEYS_SERVICE);
     let mut latest = None;
     let mut read_own = || {
         let keystore = keystore.as_ref()?;
@@ -47,25 +47,20 @@ pub(crate) async fn run(log: SigningLog, keystore: Option<Arc<Keystore>>, compar
         Some(latest.get_or_insert_with(|| (inputs, own_keys(keystore, &log))).1.clone())
     };
     let own = watch::Sender::new(read_own());
-    let answer = async {
-        while let Some(ServiceRequest { bytes, reply, .. }) = requests.recv().await {
-            let response = match (KEYS_SERVICE.decode(&bytes), &*own.borrow()) {
-                (Some(KeysRequest::Hash), Some(own)) => KEYS_SERVICE.encode(&own.hash),
-                (Some(KeysRequest::List), Some(own)) => KEYS_SERVICE.encode(&*own.keys),
-                (None, _) | (_, None) => continue,
-            };
-            // An error only means that the other replica has stopped waiting.
-            drop(reply.send(response));
-        }
-    };
+    let answer = requests.serve(|_, request| {
+        let HashedKeyList { keys, hash } = own.borrow().clone()?;
+        Some(Encoded(match request {
+            KeysRequest::Hash => hash.to_message(),
+            KeysRequest::List => KeyList::to_message(&keys),
+        }))
+    });
     let ask = async {
         let mut known = BTreeMap::new();
         loop {
             let full = log.leadership().members().into_iter().filter(|member| member.kind == MemberKind::Full);
             let members = BTreeSet::from_iter(full.map(|member| member.id));
             let others = members.iter().copied().filter(|id| *id != log.replica());
-            let timeout = log.pace().stretch(REQUEST_TIMEOUT);
-            let responses = join_all(others.map(|id| request_keys(&link, id, known.get(&id), timeout))).await;
+            let responses = join_all(others.map(|id| request_keys(&link, id, known.get(&id)))).await;
             own.send_replace(read_own());
             known = responses.into_iter().flatten().collect();
             known.extend(own.borrow().clone().map(|own| (log.replica(), own)));
@@ -79,26 +74,22 @@ pub(crate) async fn run(log: SigningLog, keystore: Option<Arc<Keystore>>, compar
 
 /// Returns the keys of `replica`, which are transferred only if they differ from the `known` ones.
 async fn request_keys(
-    link: &ServiceLink,
+    link: &ServiceLink<KeysRequest, Encoded>,
     replica: ReplicaId,
     known: Option<&HashedKeyList>,
-    timeout: Duration,
 ) -> Option<(ReplicaId, HashedKeyList)> {
-    let response = link.ask(replica, &KEYS_SERVICE.encode(&KeysRequest::Hash), timeout).await.ok()?;
-    let hash: B256 = KEYS_SERVICE.decode(&response)?;
+    let hash = B256::from_message(&link.ask(replica, &KeysRequest::Hash, REQUEST_TIMEOUT).await.ok()?.0)?;
     if let Some(known) = known.filter(|known| known.hash == hash) {
         return Some((replica, known.clone()));
     }
-    // The list gets a connection of its own. On a slow path it would otherwise hold up messages that a signature needs.
-    let response = link.ask_on(None, replica, &KEYS_SERVICE.encode(&KeysRequest::List), timeout).await?.ok()?;
-    Some((replica, decode_list(&response)?))
+    Some((replica, decode_list(&link.ask_apart(replica, &KeysRequest::List, REQUEST_TIMEOUT).await.ok()?.0)?))
 }
 
 fn decode_list(bytes: &[u8]) -> Option<HashedKeyList> {
     if bytes.len() > MAX_LIST_BYTES {
         return None;
     }
-    Some(HashedKeyList { keys: Arc::new(KEYS_SERVICE.decode(bytes)?), hash: keccak256(bytes) })
+    Some(HashedKeyList { keys: Arc::new(KeyList::from_message(bytes)?), hash: keccak256(bytes) })
 }
 
 /// Lists the attesters that can sign here, and the publishers that can pay for an attester of the cluster.
@@ -110,7 +101,7 @@ fn own_keys(keystore: &Keystore, log: &SigningLog) -> HashedKeyList {
     let mut publishers = AttesterEntry::publishers_of(entries.iter().filter(|entry| in_use.contains(&entry.address)));
     publishers.retain(|publisher| !keystore.holds(publisher) && keystore.check_publisher(*publisher).is_ok());
     keys.extend(publishers.into_iter().map(|publisher| (KeyRole::Publisher, publisher)));
-    HashedKeyList { hash: keccak256(KEYS_SERVICE.encode(&keys)), keys: Arc::new(keys) }
+    HashedKeyList { hash: keccak256(keys.to_message()), keys: Arc::new(keys) }
 }
 
 #[cfg(test)]
@@ -122,11 +113,11 @@ mod tests {
 
     #[test]
     fn a_list_of_keys_has_a_stable_encoding_and_a_fuzzed_one_survives_a_round_trip() {
-        let encoded = KEYS_SERVICE.encode(&KeyList::from([(KeyRole::Publisher, Address::repeat_byte(7))])).to_vec();
+        let encoded = KeyList::from([(KeyRole::Publisher, Address::repeat_byte(7))]).to_message().to_vec();
         assert_eq!(encoded, [[1, 1, 1, 20].as_slice(), &[7; 20]].concat());
         Fuzz::new("key-list").seeds([encoded]).run(|bytes| {
             let Some(list) = decode_list(bytes) else { return };
-            assert_eq!(decode_list(&KEYS_SERVICE.encode(&*list.keys)).unwrap().keys, list.keys);
+            assert_eq!(decode_list(&KeyList::to_message(&list.keys)).unwrap().keys, list.keys);
         });
     }
 }

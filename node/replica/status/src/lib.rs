@@ -1,7 +1,7 @@
 //! Gathers this replica's view of the cluster into the status that the HTTP ports serve.
 //!
 //! [`StatusFeed`] reads the [`StatusSources`] four times a second, derives the warnings, and publishes the result on the channels
-//! in [`Feeds`]. [`unready_because`] and [`StatusGauges`] derive the readiness and some metrics from that status.
+//! in [`Feeds`]. `ollin-judgement` draws the conclusions, and [`StatusGauges`] shows some of them as metrics.
 //!
 //! This crate only reads the other parts of the replica. It never shows a claim of the current slot (rule R25). `ollin-schema`
 //! defines the status document, and `ollin-rpc` serves it.
@@ -26,14 +26,11 @@ mod members;
 mod next_duties;
 mod nodes;
 mod official;
-mod opinion_exchange;
 mod p2p;
 mod publishers;
-mod readiness;
 mod releases;
 mod rewards;
 mod rollup;
-mod signing;
 mod slashing;
 mod stake;
 mod transactions;
@@ -52,15 +49,16 @@ use ollin_consensus::{
 use ollin_doppelganger::OtherSigners;
 use ollin_drop_in::PortActivity;
 use ollin_duty_monitor::streak::{AttesterCountsFeed, LastDutiesFeed, StreakFeed};
+use ollin_judgement::{Facts, ReplicaFacts, SigningOpinion};
 use ollin_keystore::CertificateValidity;
 use ollin_l1::L1Block;
-use ollin_leader_policy::{ChainHandles, HealthReports, LeaderHistory, Stragglers};
-use ollin_protocol::units::{L1BlockNumber, Slot};
+use ollin_leader_policy::{ChainHandles, HealthReports, LeaderHistory, Stragglers, exchange_opinions};
+use ollin_protocol::units::{L1BlockNumber, ReplicaId, Slot};
 use ollin_rollup_connector::CanonicalRollup;
 use ollin_schema::view::{
     ClusterPhase, ClusterStatus, DutyName, DutyState, FrozenAttester, L1Endpoint, L1Section, L2Tips, LeadershipSection,
-    LogPosition, MemberStatus, P2pSection, ProtectionName, RECENT_SLOTS, ReleasedSlot, ReplicaSection, RoleName, RulesSection,
-    StatusWarning, WarningCode,
+    LogPosition, MemberStatus, P2pSection, ProtectionName, RECENT_SLOTS, ReleasedSlot, ReplicaSection, RoleName, RollupSummary,
+    RulesSection, SlotDuties, StatusWarning, WarningCode,
 };
 use ollin_sequencer::{DraftSender, Protection};
 use ollin_tcp::NameCache;
@@ -74,7 +72,6 @@ pub use certificates::read_certificate_dates;
 use failover::FailoverWarnings;
 pub use gauges::StatusGauges;
 pub use p2p::P2pStatusView;
-pub use readiness::unready_because;
 pub use transactions::TransactionsView;
 
 /// The interval at which the status is gathered.
@@ -172,8 +169,8 @@ pub struct StatusFeed {
     wrong_coinbases: watch::Sender<Vec<ollin_schema::view::CheckpointReward>>,
     keys: watch::Sender<key_comparison::KeyComparison>,
     held_keys: watch::Sender<held_keys::HeldKeys>,
-    own_opinion: watch::Sender<opinion_exchange::SigningOpinion>,
-    other_opinions: watch::Sender<opinion_exchange::SigningOpinions>,
+    own_opinion: watch::Sender<SigningOpinion>,
+    other_opinions: watch::Sender<BTreeMap<ReplicaId, SigningOpinion>>,
 }
 
 impl StatusFeed {
@@ -251,7 +248,7 @@ impl StatusFeed {
             self.sources.held_keys_file(),
             self.held_keys.clone(),
         );
-        let opinions = opinion_exchange::run(log.clone(), self.own_opinion.subscribe(), self.other_opinions.clone());
+        let opinions = exchange_opinions(log.clone(), START_GRACE, self.own_opinion.subscribe(), self.other_opinions.clone());
         // Run the loops concurrently, so that an unresponsive L1 does not delay the status.
         tokio::select! {
             () = balances => {}
@@ -348,7 +345,8 @@ impl StatusFeed {
         busy_host::replace_warnings(&mut status, &slowness);
         let keyless = self.keyless_attesters(&status);
         let lost_keys = keyless.intersection(&self.held_keys.borrow().attesters).copied().collect();
-        let facts = signing::SigningFacts {
+        let facts = ReplicaFacts {
+            retired_founders: view.retired_founders,
             has_just_started: self.started.elapsed() < self.sources.log.pace().stretch(START_GRACE),
             waits_after_boot: self.sources.log.remaining_wait_after_boot().is_some(),
             keyless,
@@ -357,9 +355,9 @@ impl StatusFeed {
         };
         // The record of the nodes may be as old as this replica's last run.
         status.warnings.retain(|warning| !facts.has_just_started || warning.code != WarningCode::NodeSilent);
-        self.own_opinion.send_replace(signing::conclude(&mut status, facts));
+        self.own_opinion.send_replace(ollin_judgement::conclude(&mut status, facts));
         let is_read = archiver.is_none_or(|archiver| archiver.fault.is_none() && archiver.synced_at.is_some());
-        let ready = view.phase == SetupPhase::Open && view.halted.is_none() && is_read && !readiness::has_stale_chain(&status);
+        let ready = view.phase == SetupPhase::Open && view.halted.is_none() && is_read && !Facts::of(&status).has_stale_chain();
         metrics::gauge!("ollin_role_active").set(if role.active_term().is_some() { 1.0 } else { 0.0 });
         metrics::gauge!("ollin_log_live_duties").set(self.sources.log.live_duties() as f64);
         self.l2_tips.send_replace(status.l2_tips);
@@ -418,6 +416,8 @@ impl StatusFeed {
         let StatusSources { chain, log, .. } = &self.sources;
         let next_duties =
             chain.as_ref().map(|chain| next_duties::section(chain, log, &self.forecasts.borrow())).unwrap_or_default();
+        let rollups = rollup::summaries(&self.sources);
+        let last_duties = self.sources.last_duties.borrow().iter().map(|duties| with_time(*duties, &rollups)).collect();
         ClusterStatus {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             cluster_id: Some(view.cluster_id.clone()),
@@ -425,6 +425,7 @@ impl StatusFeed {
             health: Default::default(),
             diagnosis: Vec::new(),
             signing: Default::default(),
+            spare_hosts: None,
             rules: RulesSection { version: view.rules.get(), supported: versions(view.supported) },
             replica: ReplicaSection {
                 id: view.replica,
@@ -448,7 +449,7 @@ impl StatusFeed {
             floor: view.floor,
             closed: view.closed,
             watermark: view.watermark,
-            rollups: rollup::summaries(&self.sources),
+            rollups,
             members: members(view, member_timeout),
             unreachable_members: Vec::new(),
             attesters: unreleased_attesters(log),
@@ -456,6 +457,7 @@ impl StatusFeed {
             keys: None,
             warnings: self.warnings(view, archiver, &l1, slowness),
             advice: Vec::new(),
+            remedies: BTreeMap::new(),
             l1,
             l2_tips: archiver.map(|archiver| ollin_rpc::l2_tips(archiver.tips)).unwrap_or_default(),
             catch_up: None,
@@ -467,7 +469,7 @@ impl StatusFeed {
             wrong_coinbases: self.wrong_coinbases.borrow().clone(),
             stake: self.stake.borrow().section.clone(),
             next_duties: Some(next_duties),
-            last_duties: self.sources.last_duties.borrow().clone().into(),
+            last_duties,
             publishers: Vec::new(),
             native_publishers: self.balances.borrow().native_publishers(log, chain.as_ref()),
             released: self.released(),
@@ -558,6 +560,13 @@ fn unreleased_attesters(log: &SigningLog) -> Vec<Address> {
     log.attesters().into_iter().filter(|(_, state)| state.released.is_none()).map(|(address, _)| address).collect()
 }
 
+fn with_time(duties: SlotDuties, rollups: &[RollupSummary]) -> SlotDuties {
+    let rollup = rollups.iter().find(|rollup| duties.rollup.is_none_or(|later| later == rollup.address));
+    let start =
+        |rollup: &RollupSummary| rollup.slot_duration_s?.checked_mul(duties.slot.get())?.checked_add(rollup.genesis_time?);
+    SlotDuties { slot_starts_at: rollup.and_then(start), ..duties }
+}
+
 fn role_name(view: &ClusterView, leads: bool) -> RoleName {
     let voter = view.members.iter().any(|member| member.raft_id == view.raft_id && member.voter);
     match (leads, voter) {
@@ -591,6 +600,7 @@ fn members(view: &ClusterView, timeout: Duration) -> Vec<MemberStatus> {
         rules: member.program.as_ref().map(|program| versions(program.rules)),
         version: member.program.as_ref().and_then(|program| program.version.clone()),
         lag: member.lag,
+        ..MemberStatus::default()
     };
     view.members.iter().map(member).collect()
 }

@@ -3,8 +3,9 @@
 use ollin_archiver::ArchiverView;
 use ollin_consensus::{ClusterView, ForeignSignature, RecoveryStatus, SetupPhase, Slowness};
 use ollin_guard::Duty;
+use ollin_judgement::not_created_message;
 use ollin_leader_policy::signers::SigningFaults;
-use ollin_schema::view::{L1Section, StatusWarning, WarningCode, not_created_message};
+use ollin_schema::view::{L1Section, StatusWarning, WarningCode};
 use ollin_text::counted_as;
 use ollin_verifier::VerifierStatus;
 

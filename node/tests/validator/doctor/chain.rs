@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use alloy_primitives::{Address, B256, U64};
 use ollin_dev_l1::DevL1;
-use ollin_doctor::Diagnosis;
+use ollin_doctor::CheckCode;
 use serde_json::{Value, json};
 
 use super::fixture::DoctorFixture;
@@ -32,7 +32,7 @@ async fn shifted(l1: &DevL1, seconds: i64) -> String {
 pub(super) async fn endpoints(patient @ DoctorFixture { l1, host, cluster, .. }: &DoctorFixture) {
     let dead = format!("{}/v3/my-api-key", cluster.url(1, UNUSED));
     patient
-        .expect_diagnoses(&host.with("ETHEREUM_HOSTS", dead), &[Diagnosis::L1Unreachable, Diagnosis::L1Missing])
+        .expect_diagnoses(&host.with("ETHEREUM_HOSTS", dead), &[CheckCode::L1Unreachable, CheckCode::L1Missing])
         .await
         .assert_omits("my-api-key");
     let in_a_row = Arc::new(AtomicU32::new(0));
@@ -47,15 +47,15 @@ pub(super) async fn endpoints(patient @ DoctorFixture { l1, host, cluster, .. }:
         (to - from < 10).then_some(result)
     };
     for (url, diagnosis) in [
-        (answering(l1, "eth_chainId", json!("0x7")).await, Diagnosis::L1WrongChain),
-        (answering(l1, "eth_syncing", json!({"currentBlock": "0x1", "highestBlock": "0x99"})).await, Diagnosis::L1Syncing),
-        (answering(l1, "eth_getBlockByNumber", json!({"number": "0x1", "timestamp": "0x1"})).await, Diagnosis::L1Stalled),
-        (relay::endpoint(l1, throttle).await, Diagnosis::L1Throttled),
-        (relay::endpoint(l1, ten_blocks).await, Diagnosis::L1ShortRanges),
-        (without(l1, "eth_getLogs").await, Diagnosis::L1NoLogs),
-        (answering(l1, "eth_getLogs", json!([])).await, Diagnosis::L1NoHistory),
-        (without(l1, "eth_blobBaseFee").await, Diagnosis::L1NoBlobFees),
-        (without(l1, "eth_getBalance").await, Diagnosis::L1Unread),
+        (answering(l1, "eth_chainId", json!("0x7")).await, CheckCode::L1WrongChain),
+        (answering(l1, "eth_syncing", json!({"currentBlock": "0x1", "highestBlock": "0x99"})).await, CheckCode::L1Syncing),
+        (answering(l1, "eth_getBlockByNumber", json!({"number": "0x1", "timestamp": "0x1"})).await, CheckCode::L1Stalled),
+        (relay::endpoint(l1, throttle).await, CheckCode::L1Throttled),
+        (relay::endpoint(l1, ten_blocks).await, CheckCode::L1ShortRanges),
+        (without(l1, "eth_getLogs").await, CheckCode::L1NoLogs),
+        (answering(l1, "eth_getLogs", json!([])).await, CheckCode::L1NoHistory),
+        (without(l1, "eth_blobBaseFee").await, CheckCode::L1NoBlobFees),
+        (without(l1, "eth_getBalance").await, CheckCode::L1Unread),
     ] {
         patient.expect_diagnoses(&host.with("ETHEREUM_HOSTS", url), &[diagnosis]).await;
     }
@@ -63,17 +63,17 @@ pub(super) async fn endpoints(patient @ DoctorFixture { l1, host, cluster, .. }:
 
 pub(super) async fn clock(patient @ DoctorFixture { l1, host, .. }: &DoctorFixture) {
     let (early, late) = (shifted(l1, 90).await, shifted(l1, -90).await);
-    patient.expect_diagnoses(&host.with("ETHEREUM_HOSTS", early), &[Diagnosis::ClockBehind]).await;
-    patient.expect_diagnoses(&host.with("ETHEREUM_HOSTS", &late), &[Diagnosis::ClockAhead]).await;
-    patient.expect_diagnoses(&host.with("ETHEREUM_HOSTS", format!("{late},{}", l1.info().rpc_url)), &[Diagnosis::L1Behind]).await;
+    patient.expect_diagnoses(&host.with("ETHEREUM_HOSTS", early), &[CheckCode::ClockBehind]).await;
+    patient.expect_diagnoses(&host.with("ETHEREUM_HOSTS", &late), &[CheckCode::ClockAhead]).await;
+    patient.expect_diagnoses(&host.with("ETHEREUM_HOSTS", format!("{late},{}", l1.info().rpc_url)), &[CheckCode::L1Behind]).await;
 }
 
 pub(super) async fn rollup(patient @ DoctorFixture { l1, host, .. }: &DoctorFixture) {
-    patient.expect_diagnoses(&host.with("REGISTRY_CONTRACT_ADDRESS", Address::repeat_byte(1)), &[Diagnosis::RollupMissing]).await;
-    patient.expect_diagnoses(&host.with("ETHEREUM_SLOT_DURATION", 12), &[Diagnosis::SlotDuration]).await;
+    patient.expect_diagnoses(&host.with("REGISTRY_CONTRACT_ADDRESS", Address::repeat_byte(1)), &[CheckCode::RollupMissing]).await;
+    patient.expect_diagnoses(&host.with("ETHEREUM_SLOT_DURATION", 12), &[CheckCode::SlotDuration]).await;
     let other_circuits = answering(l1, "eth_getStorageAt", json!(B256::with_last_byte(1))).await;
     patient
-        .expect_diagnoses(&host.with("ETHEREUM_HOSTS", other_circuits), &[Diagnosis::RollupIncompatible])
+        .expect_diagnoses(&host.with("ETHEREUM_HOSTS", other_circuits), &[CheckCode::RollupIncompatible])
         .await
         .assert_contains("vk tree root");
 }
@@ -90,16 +90,16 @@ pub(super) async fn blobs(patient @ DoctorFixture { l1, host, cluster, .. }: &Do
     let beacons = [beacon(false, "31337").await, beacon(true, "31337").await, beacon(false, "7").await, cluster.url(1, UNUSED)];
     let ill = host.with("L1_CONSENSUS_HOST_URLS", beacons.join(",")).with("ETHEREUM_HOSTS", without(l1, "trace").await);
     let expected = [
-        Diagnosis::BeaconSyncing,
-        Diagnosis::BeaconWrongChain,
-        Diagnosis::BeaconUnreachable,
-        Diagnosis::BlobSourceLacks,
-        Diagnosis::L1NoTraces,
-        Diagnosis::L1TracesMissing,
+        CheckCode::BeaconSyncing,
+        CheckCode::BeaconWrongChain,
+        CheckCode::BeaconUnreachable,
+        CheckCode::BlobSourceLacks,
+        CheckCode::L1NoTraces,
+        CheckCode::L1TracesMissing,
     ];
     patient.expect_diagnoses(&ill, &expected).await.assert_contains(&format!("{} is synced", beacons[0]));
     let bare = host.with("BLOB_FILE_STORE_URLS", cluster.url(1, UNUSED)).with("ETHEREUM_HOSTS", without(l1, "anvil_").await);
-    patient.expect_diagnoses(&bare, &[Diagnosis::BlobsMissing]).await;
+    patient.expect_diagnoses(&bare, &[CheckCode::BlobsMissing]).await;
 }
 
 pub(super) async fn stake(patient @ DoctorFixture { l1, withdrawer, .. }: &DoctorFixture) {
@@ -107,14 +107,14 @@ pub(super) async fn stake(patient @ DoctorFixture { l1, withdrawer, .. }: &Docto
     let send = async |words: &str| host.run_json(&format!("sequencer {words} --key-file withdrawer.key --yes")).await;
     let made = host.run_json(&format!("keys new --fee-recipient {RECIPIENT} --out new --count 3 --staker-output")).await;
     let [slashed, zombie, leaver] = [0, 1, 2].map(|index| address(&made["attesters"][index]["address"]));
-    patient.expect_diagnoses(host, &[Diagnosis::Unregistered, Diagnosis::FundsLow, Diagnosis::FundsGone]).await;
+    patient.expect_diagnoses(host, &[CheckCode::Unregistered, CheckCode::FundsLow, CheckCode::FundsGone]).await;
     host.run("doctor --node").await.assert_contains("note  stake").assert_contains("registration and funds are not examined");
-    patient.provoked.borrow_mut().insert(Diagnosis::StakeUntold);
+    patient.provoked.borrow_mut().insert(CheckCode::StakeUntold);
     send(&format!("register --withdrawer {withdrawer} --stay")).await;
-    patient.expect_diagnoses(host, &[Diagnosis::Queued]).await;
+    patient.expect_diagnoses(host, &[CheckCode::Queued]).await;
     send("flush").await;
     l1.slash(slashed, whole(1)).await.unwrap();
     l1.slash(zombie, whole(10)).await.unwrap();
     send(&format!("exit {leaver}")).await;
-    patient.expect_diagnoses(host, &[Diagnosis::Slashed, Diagnosis::Zombie, Diagnosis::Exiting]).await;
+    patient.expect_diagnoses(host, &[CheckCode::Slashed, CheckCode::Zombie, CheckCode::Exiting]).await;
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use alloy_primitives::Address;
 use ollin_dev_l1::DevL1;
-use ollin_doctor::Diagnosis;
+use ollin_doctor::CheckCode;
 use serde_json::{Value, json};
 
 use crate::cluster::LoopbackCluster;
@@ -18,7 +18,7 @@ pub(super) struct DoctorFixture {
     /// The shell environment of replica 1.
     pub(super) host: OperatorShell,
     pub(super) withdrawer: Address,
-    pub(super) provoked: RefCell<BTreeSet<Diagnosis>>,
+    pub(super) provoked: RefCell<BTreeSet<CheckCode>>,
 }
 
 impl DoctorFixture {
@@ -41,7 +41,7 @@ impl DoctorFixture {
     }
 
     /// Runs the doctor on `host` repeatedly until it reports every diagnosis in `diagnoses`, and returns the last run's output.
-    pub(super) async fn expect_diagnoses(&self, host: &OperatorShell, diagnoses: &[Diagnosis]) -> FinishedCommand {
+    pub(super) async fn expect_diagnoses(&self, host: &OperatorShell, diagnoses: &[CheckCode]) -> FinishedCommand {
         let lines = |ran: &FinishedCommand| -> Vec<Value> { serde_json::from_value(ran.json()["checks"].take()).unwrap() };
         let has_all = |ran: &FinishedCommand| {
             diagnoses.iter().all(|diagnosis| lines(ran).iter().any(|line| line["code"] == json!(diagnosis)))

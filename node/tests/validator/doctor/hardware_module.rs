@@ -1,6 +1,6 @@
 //! Tests the doctor and the commands for keys with a token of SoftHSM.
 
-use ollin_doctor::Diagnosis;
+use ollin_doctor::CheckCode;
 use ollin_test_servers::soft_token::SoftToken;
 use serde_json::json;
 
@@ -25,11 +25,11 @@ fn with_token(host: &OperatorShell) -> (SoftToken, OperatorShell) {
 pub(super) async fn diagnose(patient: &DoctorFixture) {
     let (token, host) = with_token(&patient.host);
     let host = host.with("KEY_STORE_DIRECTORY", "addresses.json").with("ETHEREUM_HOSTS", patient.without_checkpoints().await);
-    patient.expect_diagnoses(&host, &[Diagnosis::ModuleLacksKey]).await.assert_contains(ABSENT);
+    patient.expect_diagnoses(&host, &[CheckCode::ModuleLacksKey]).await.assert_contains(ABSENT);
     token.import(ABSENT_KEY, 2).unwrap();
     host.run("doctor").await.assert_contains("the hardware module signs with 2 keys");
     let _hanging = token.hang().unwrap();
-    patient.expect_diagnoses(&host, &[Diagnosis::ModuleFaulty]).await.assert_contains("does not answer");
+    patient.expect_diagnoses(&host, &[CheckCode::ModuleFaulty]).await.assert_contains("does not answer");
 }
 
 #[tokio::test]

@@ -7,7 +7,7 @@ mod hardware_module;
 mod p2p;
 mod replicas;
 
-use ollin_doctor::Diagnosis;
+use ollin_doctor::CheckCode;
 
 use fixture::DoctorFixture;
 
@@ -25,5 +25,5 @@ async fn the_doctor_command_detects_every_known_problem_and_suggests_a_fix() {
     tokio::join!(chain::endpoints(&patient), chain::clock(&patient), chain::rollup(&patient));
     replicas::at_work(&patient, running).await;
     tokio::join!(chain::blobs(&patient), chain::stake(&patient));
-    assert_eq!(Vec::from_iter(patient.provoked.take()), Diagnosis::ALL);
+    assert_eq!(Vec::from_iter(patient.provoked.take()), CheckCode::ALL);
 }

@@ -3,7 +3,7 @@
 use std::net::{SocketAddrV4, TcpListener, UdpSocket};
 
 use alloy_primitives::Address;
-use ollin_doctor::Diagnosis;
+use ollin_doctor::CheckCode;
 use ollin_p2p::PeerKey;
 use ollin_protocol::gossip::ProtocolVersion;
 use serde_json::json;
@@ -19,7 +19,7 @@ pub(super) async fn key_ports_and_peers(patient @ DoctorFixture { host, cluster,
     let address = |id| SocketAddrV4::new(cluster.ip(id).parse().unwrap(), P2P_PORT);
     let host = host.with("ETHEREUM_HOSTS", cluster.url(1, UNUSED)).with("P2P_ENABLED", true);
     let host = host.with("P2P_LISTEN_ADDR", cluster.ip(1)).with("P2P_PORT", P2P_PORT);
-    let found = patient.expect_diagnoses(&host, &[Diagnosis::P2pNotServed, Diagnosis::NobodyToDial]).await;
+    let found = patient.expect_diagnoses(&host, &[CheckCode::P2pNotServed, CheckCode::NobodyToDial]).await;
     found
         .assert_contains("P2P_ENABLED is off")
         .assert_contains(&format!("UDP {} is free", address(1)))
@@ -33,7 +33,7 @@ pub(super) async fn key_ports_and_peers(patient @ DoctorFixture { host, cluster,
     let stopped =
         host.with("AZTEC_PORT", UNUSED).with("PEER_ID_PRIVATE_KEY_PATH", "damaged.key").with("P2P_TRUSTED_PEERS", record);
     let found = patient
-        .expect_diagnoses(&stopped, &[Diagnosis::PeerKeyUnusable, Diagnosis::P2pPortTaken, Diagnosis::ListedPeerUnreachable])
+        .expect_diagnoses(&stopped, &[CheckCode::PeerKeyUnusable, CheckCode::P2pPortTaken, CheckCode::ListedPeerUnreachable])
         .await;
     found
         .assert_contains(&format!("UDP {} is in use", address(1)))
@@ -43,9 +43,11 @@ pub(super) async fn key_ports_and_peers(patient @ DoctorFixture { host, cluster,
 
     // The sockets bound above and this mock status simulate a replica that has joined the network.
     let warning = json!({"code": "no_peers", "message": "the replica's own words"});
-    let status = json!({"replica": {"id": 1}, "p2p": {"in_use": true, "peers": 0}, "warnings": [warning]});
+    let mut status = json!(ollin_schema::view::ClusterStatus::default());
+    (status["version"], status["replica"]["id"]) = (json!(env!("CARGO_PKG_VERSION")), json!(1));
+    (status["p2p"], status["warnings"]) = (json!({"in_use": true, "peers": 0}), json!([warning]));
     let port = relay::documents(json!({"/cluster/status": status})).await;
     let alone = host.with("OLLIN_LISTEN_ADDRESS", "127.0.0.1").with("AZTEC_PORT", port).with("P2P_BROADCAST_PORT", UNUSED);
-    let found = patient.expect_diagnoses(&alone, &[Diagnosis::NoPeers, Diagnosis::P2pPortUntold]).await;
+    let found = patient.expect_diagnoses(&alone, &[CheckCode::NoPeers, CheckCode::P2pPortUntold]).await;
     found.assert_contains(&format!("TCP {} is served", address(1))).assert_omits("the replica's own words");
 }

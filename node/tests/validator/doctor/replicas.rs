@@ -2,7 +2,7 @@
 //! not working" of Aztec's operator guide.
 
 use alloy_primitives::Address;
-use ollin_doctor::Diagnosis;
+use ollin_doctor::CheckCode;
 use serde_json::{Value, json};
 use tokio::process::Child;
 
@@ -14,10 +14,10 @@ use crate::relay;
 const START: &str = "start --node --archiver --sequencer --network local";
 
 pub(super) async fn before_the_first_checkpoint(patient @ DoctorFixture { host, cluster, .. }: &DoctorFixture) -> [Child; 3] {
-    patient.expect_diagnoses(host, &[Diagnosis::NotRunning, Diagnosis::PeerUnreachable, Diagnosis::BlobsUntried]).await;
+    patient.expect_diagnoses(host, &[CheckCode::NotRunning, CheckCode::PeerUnreachable, CheckCode::BlobsUntried]).await;
     assert!(!host.path("data-1").exists(), "the doctor leaves nothing behind");
     let first = start(host, START);
-    let expected = [Diagnosis::NotCreated, Diagnosis::InboundUntold, Diagnosis::OutsideUntold];
+    let expected = [CheckCode::NotCreated, CheckCode::InboundUntold, CheckCode::OutsideUntold];
     patient.expect_diagnoses(&host.with("P2P_IP", cluster.ip(9)), &expected).await;
     [first, start(&cluster.host(2), START), start(&cluster.host(3), START)]
 }
@@ -39,22 +39,22 @@ pub(super) async fn at_work(
     served_rollups(patient).await;
     host.run("doctor --api-key-file admin.key").await.assert_omits("admin key");
     host.write("wrong.key", "wrong");
-    patient.expect_diagnoses(&host.with("OLLIN_ADMIN_KEY_FILE", "wrong.key"), &[Diagnosis::AdminKeyUnusable]).await;
+    patient.expect_diagnoses(&host.with("OLLIN_ADMIN_KEY_FILE", "wrong.key"), &[CheckCode::AdminKeyUnusable]).await;
 
     third.kill().await.unwrap();
-    patient.expect_diagnoses(host, &[Diagnosis::MemberSilent]).await.assert_contains("replica 3 does not answer");
+    patient.expect_diagnoses(host, &[CheckCode::MemberSilent]).await.assert_contains("replica 3 does not answer");
     let (host_3, elsewhere) = (cluster.host(3), format!("{}:{}", cluster.ip(3), UNUSED - 1));
     let unforwarded = host_3.with("OLLIN_CLUSTER_LISTEN", elsewhere).with("ETHEREUM_HOSTS", patient.without_checkpoints().await);
     let third = start(&unforwarded.with("ETHEREUM_HOSTS", cluster.url(3, UNUSED)), START);
     patient
-        .expect_diagnoses(&unforwarded, &[Diagnosis::NoInbound, Diagnosis::Hindered, Diagnosis::NotSynced])
+        .expect_diagnoses(&unforwarded, &[CheckCode::NoInbound, CheckCode::Hindered, CheckCode::NotSynced])
         .await
         .assert_contains("l1_missing");
     let drain = format!("cluster drain --replica 1 --admin-url {} --api-key-file admin.key", cluster.url(1, ADMIN));
     until(&drain, async || host.run(&drain).await, |ran| ran.exit == 0).await;
     drop((second, third));
     let host = &host.with("ETHEREUM_HOSTS", patient.without_checkpoints().await);
-    patient.expect_diagnoses(host, &[Diagnosis::NoQuorum, Diagnosis::ReplicaWarns]).await.assert_contains("drained");
+    patient.expect_diagnoses(host, &[CheckCode::NoQuorum, CheckCode::ReplicaWarns]).await.assert_contains("drained");
 }
 
 /// Tests how `doctor --node` compares the cluster's rollups with L1. A mock server serves a copy of the replica's real status, to
@@ -72,9 +72,9 @@ async fn served_rollups(patient @ DoctorFixture { host, cluster, .. }: &DoctorFi
     let lines: Vec<_> = report["checks"].as_array().unwrap().iter().filter(|line| line["subject"] == "rollup").collect();
     assert_eq!(Vec::from_iter(lines.iter().map(|line| &line["verdict"])), ["ok", "fail", "fail", "fail"], "{report}");
     for line in &lines[1..] {
-        assert!(line["code"] == json!(Diagnosis::RollupDiffers) && line["cure"].is_string(), "{line}");
+        assert!(line["code"] == json!(CheckCode::RollupDiffers) && line["cure"].is_string(), "{line}");
     }
-    patient.provoked.borrow_mut().insert(Diagnosis::RollupDiffers);
+    patient.provoked.borrow_mut().insert(CheckCode::RollupDiffers);
 }
 
 async fn real_status(cluster: &LoopbackCluster) -> Value {
@@ -95,18 +95,22 @@ async fn versions(patient @ DoctorFixture { host, cluster, .. }: &DoctorFixture)
     let members_at = async |version: &Value| {
         let mut status = status.clone();
         status["members"].as_array_mut().unwrap().iter_mut().for_each(|member| member["version"] = version.clone());
-        status["official_nodes"] = json!({"advice": [{"code": "secret_in_url", "message": "use a signer token"}]});
+        status["official_nodes"] = json!(ollin_schema::view::OfficialNodesSection::default());
+        status["official_nodes"]["advice"] = json!([{"code": "secret_in_url", "message": "use a signer token"}]);
         with_status(&host, status).await
     };
     patient
-        .expect_diagnoses(&members_at(&json!("0.0.1")).await, &[Diagnosis::VersionsDiffer])
+        .expect_diagnoses(&members_at(&json!("0.0.1")).await, &[CheckCode::VersionsDiffer])
         .await
         .assert_contains("replica 2 0.0.1");
-    patient.expect_diagnoses(&members_at(&Value::Null).await, &[Diagnosis::VersionsUntold, Diagnosis::SaferSetup]).await;
+    patient.expect_diagnoses(&members_at(&Value::Null).await, &[CheckCode::VersionsUntold, CheckCode::SaferSetup]).await;
     members_at(&status["version"]).await.run("doctor").await.assert_contains("ok    versions");
+    let mut old = status.clone();
+    old["version"] = json!("0.8.0");
+    with_status(&host, old).await.run("doctor").await.assert_contains("has release 0.8.0").assert_omits("it does not answer at");
     let mut halted = status.clone();
     halted["halted"] = json!("its store is empty");
     halted["replica"]["role"] = json!("follower");
-    let report = patient.expect_diagnoses(&with_status(&host, halted).await, &[Diagnosis::TakesNoPart]).await;
+    let report = patient.expect_diagnoses(&with_status(&host, halted).await, &[CheckCode::TakesNoPart]).await;
     report.assert_contains("this replica is halted: its store is empty");
 }

@@ -4,7 +4,8 @@ use std::cell::RefCell;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
-use ollin_schema::view::{MOUNT_FIRST, Outage, OutageCause};
+use ollin_judgement::MOUNT_FIRST;
+use ollin_schema::view::{Outage, OutageCause};
 use serde_json::json;
 
 use self::Fault::{CutOff, Emptied, Rebooted, Stopped, Unmounted};

@@ -98,7 +98,11 @@ impl RoundTrip<'_> {
             serde_json::from_value::<ClusterStatus>(status.clone()).is_ok_and(|status| {
                 // Until then, the replica may be silent only because it was off.
                 let is_long_enough = halted.elapsed().as_millis() > status.leadership.timers.member_timeout_ms().into();
-                is_long_enough && status.silent_members().any(|member| member.id.get() == 3)
+                is_long_enough
+                    && status
+                        .members
+                        .iter()
+                        .any(|member| member.id.get() == 3 && ollin_judgement::Facts::of(&status).is_silent(member))
             })
         };
         let silent = self.cluster.wait_for_status(1, "a silent replica 3", is_silent).await;

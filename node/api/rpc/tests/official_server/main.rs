@@ -9,11 +9,11 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use alloy_primitives::{Address, B256};
+use ollin_judgement::sample::well;
 use ollin_protocol::units::{BlockNumber, CheckpointNumber, ReplicaId, Slot};
 use ollin_rpc::{
     AdminKey, AdminKeySource, AdminViews, KeyHash, Limits, NodeDescription, ReaderKeys, Views, serve_admin, serve_public,
 };
-use ollin_schema::view::sample::well;
 use ollin_schema::view::{
     AdminConfig, AttesterChanged, BlockRef, CheckpointRef, CheckpointTip, ClusterStatus, L1ContractAddresses, L1Endpoint, L2Tips,
     MemberStatus, NodeInfo, StatusWarning, VersionHeaders, WarningCode,
@@ -131,12 +131,9 @@ fn views(limits: Limits) -> (Views, Senders) {
         raft_id: 1,
         address: Some("replica-one:7000".into()),
         voter: true,
-        witness: false,
         reachable: Some(true),
-        condition: None,
-        rules: None,
-        version: None,
         lag: Some(0),
+        ..MemberStatus::default()
     });
     cluster.l1.endpoints.push(L1Endpoint {
         url: Some("https://endpoint.example".into()),
@@ -452,7 +449,7 @@ async fn cluster_health_fails_unless_the_cluster_is_healthy_and_hides_details_wi
         (ClusterStatus { warnings, leader: None, ..well() }, 503, "no_quorum"),
     ] {
         for (server, has_details) in [(&public, false), (&admin, code != 200)] {
-            server.senders.1.send_replace(ollin_schema::view::sample::judged(status.clone()));
+            server.senders.1.send_replace(ollin_judgement::sample::judged(status.clone()));
             let answer = server.send("GET /cluster/health", "x-api-key: k\r\n", b"").await;
             assert_eq!((answer.status, &answer.json()["verdict"]), (code, &json!(verdict)));
             assert_eq!(answer.body.contains("signer.example"), has_details, "{}", answer.body);
@@ -468,7 +465,7 @@ async fn cluster_health_fails_unless_the_cluster_is_healthy_and_hides_details_wi
 async fn a_check_by_options_gets_the_code_of_get_and_a_preflight_still_passes() {
     for (status, unready, code) in [(well(), None, 200), (ClusterStatus { leader: None, ..well() }, Some("no_quorum"), 503)] {
         let (views, senders) = views(Limits::default());
-        senders.1.send_replace(status);
+        senders.1.send_replace(ollin_judgement::sample::judged(status));
         let unready_because = Arc::new(move || Vec::from_iter(unready.map(str::to_owned)));
         let server = RpcTestServer::showing((Views { unready_because, ..views }, senders)).await;
         for path in ["/ready", "/cluster/health"] {

@@ -1,5 +1,8 @@
 //! The response of `GET /cluster/status`, which describes the cluster as one replica sees it.
 
+use std::collections::BTreeMap;
+use std::fmt;
+
 use alloy_primitives::{Address, B256};
 use ollin_protocol::units::{DutyName, L1BlockNumber, ReplicaId, Slot};
 use serde::{Deserialize, Serialize};
@@ -48,6 +51,9 @@ pub struct ClusterStatus {
     pub diagnosis: Vec<Outage>,
     /// The answer to whether a duty that is due now would be signed.
     pub signing: SigningAbility,
+    /// The number of further hosts that may fail, or `null` if this replica has halted.
+    #[serde(default)]
+    pub spare_hosts: Option<usize>,
     #[serde(default)]
     pub rules: RulesSection,
     pub replica: ReplicaSection,
@@ -134,11 +140,21 @@ pub struct ClusterStatus {
     /// The conditions that need attention, but leave the health as it is, because no restart of a replica has to wait for them.
     #[serde(default)]
     pub advice: Vec<StatusWarning>,
+    /// The manual's text for each code among the warnings and the advice.
+    #[serde(default)]
+    pub remedies: BTreeMap<String, String>,
     pub p2p: P2pSection,
     /// The most recent change of leader that this replica has seen, or `null` if there was none since it started.
     pub last_failover: Option<LeaderChange>,
     /// The replicas' fitness to lead, and this replica's pace.
     pub leadership: LeadershipSection,
+}
+
+impl ClusterStatus {
+    /// Checks whether the cluster exists, but every attester is released and past its last slot. A halted replica cannot tell.
+    pub fn lacks_attesters(&self) -> bool {
+        self.phase == ClusterPhase::Open && self.halted.is_none() && self.attesters.is_empty() && self.pending_releases == 0
+    }
 }
 
 /// One replica's judgement of whether the cluster can sign for all of its attesters now.
@@ -213,12 +229,12 @@ pub struct LogPosition {
     pub applied: Option<u64>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberStatus {
     /// The member's number in `cluster.json`. A member that is being healed is listed twice, under two Raft ids.
     pub id: ReplicaId,
     pub raft_id: u64,
-    /// The address at which the other replicas reach this member. *Admin only.*
+    /// The address at which the other replicas reach this member. *Only with the admin key or the metrics key.*
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub address: Option<String>,
     /// True if the member is a voter rather than a learner.
@@ -231,6 +247,12 @@ pub struct MemberStatus {
     /// The state that a recent request to the member has shown. Absent if there was no answer, or if the member takes part.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub condition: Option<MemberCondition>,
+    /// The member's state in one word: a fitness class, `witness`, `waiting`, `halted` or `down`.
+    #[serde(default)]
+    pub state: String,
+    /// The reason for that state, which is empty if the member is well.
+    #[serde(default)]
+    pub reason: String,
     /// The oldest and the newest rules version that the member supports, or `null` if it has not reported them recently.
     #[serde(default)]
     pub rules: Option<(u16, u16)>,
@@ -326,6 +348,12 @@ pub struct StatusWarning {
     pub code: WarningCode,
     /// The human-readable message. It contains no secret, and hosts or paths only if the code is [`super::MessageAudience::AdminOnly`].
     pub message: String,
+}
+
+impl fmt::Display for StatusWarning {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.code, self.message)
+    }
 }
 
 /// A frozen attester, with the signature from outside the cluster that caused the freeze. That signature was already public, so

@@ -20,10 +20,7 @@ mod p2p;
 mod phase;
 mod public_status;
 mod publishers;
-mod quorum;
 mod rollup;
-#[cfg(any(test, feature = "sample"))]
-pub mod sample;
 mod slashing;
 mod stake;
 mod timers;
@@ -39,12 +36,12 @@ pub use cluster_status::{
     ClusterStatus, DutyState, FrozenAttester, L1Endpoint, L1Section, LeaderChange, LogPosition, MemberStatus, ProtectionName,
     PublisherBalance, RECENT_SLOTS, ReleasedSlot, ReplicaSection, RoleName, RulesSection, SigningAbility, StatusWarning,
 };
-pub use condition::{KnownMember, MemberCondition};
+pub use condition::MemberCondition;
 pub use duties::{
     AttesterChanged, AttesterSummary, AttestersChanged, AuditPosition, DutiesImported, DutyList, ListedDuty, MissReason,
     MissedDuties, MissedDuty,
 };
-pub use health::{ClusterHealth, HealthVerdict, NO_ATTESTER, is_consequence, not_created_message};
+pub use health::{ClusterHealth, HealthVerdict};
 pub use keys::{KeyDifference, KeyRole, KeysSection};
 pub use l2_tips::{BlockRef, CheckpointRef, CheckpointTip, L2Tips};
 pub use leadership::{FitnessName, LeadershipSection, ReplicaFitness};
@@ -52,11 +49,10 @@ pub use next_duties::{ComingDuty, EpochDuties, NextDuties, RollupDuties, SlotDut
 pub use node_description::{L1ContractAddresses, NodeInfo, ProtocolContractAddresses, VersionHeaders};
 pub use official_nodes::{AttestersWithoutNode, KnownNode, OfficialNode, OfficialNodesSection, OfficialRefusal, StandbyNode};
 pub use ollin_protocol::units::DutyName;
-pub use outage::{CommandPlace, MOUNT_FIRST, Outage, OutageCause, diagnose};
+pub use outage::{Outage, OutageCause};
 pub use p2p::{AttestationTally, P2pSection};
 pub use phase::{ClusterPhase, LogPhase};
 pub use publishers::{NativePublisher, PendingContent, PendingTransaction, PublisherRefusal};
-pub use quorum::QuorumLoss;
 pub use rollup::{RollupAdded, RollupSummary, SearchProgress};
 pub use slashing::{SlashingSection, SlashingStage, SlashingState, SlashingTarget};
 pub use stake::{CheckpointReward, StakeSection};
@@ -65,5 +61,5 @@ pub use transactions::{LastBlock, LastExecuted, PoolSection, ProofsSection, Stat
 pub use votes::{SignalState, VotesSection};
 pub use warning_code::WarningCode;
 pub use warning_meaning::{
-    DoctorVerdict, MessageAudience, ReadinessEffect, RestartEffect, SigningEffect, WarningMeaning, WarningModes,
+    DoctorVerdict, MessageAudience, ReadinessEffect, RestartEffect, SigningEffect, WarningCause, WarningMeaning, WarningModes,
 };

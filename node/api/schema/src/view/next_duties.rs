@@ -57,6 +57,9 @@ pub struct SlotDuties {
     /// The slot's rollup, or `null` for the cluster's first rollup.
     pub rollup: Option<Address>,
     pub slot: Slot,
+    /// The time at which the slot began, or `null` if this replica does not know the rollup's schedule.
+    #[serde(default)]
+    pub slot_starts_at: Option<u64>,
     pub has_proposal: bool,
     pub done: u64,
     pub missed: u64,

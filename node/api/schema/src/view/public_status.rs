@@ -13,13 +13,19 @@ impl ClusterStatus {
     /// Returns the status for the public port, without replica addresses, endpoint URLs, error texts and the attesters that
     /// slashing votes name.
     pub fn summary(&self) -> Self {
-        let mut summary = Self {
+        let warnings = public_warnings(&self.warnings);
+        let hide = |reason: &String| {
+            let quoted = self.warnings.iter().position(|warning| warning.to_string() == *reason);
+            quoted.map_or_else(|| reason.clone(), |index| warnings[index].to_string())
+        };
+        Self {
             version: self.version.clone(),
             cluster_id: self.cluster_id.clone(),
             phase: self.phase.clone(),
-            health: ClusterHealth::default(),
+            health: ClusterHealth { verdict: self.health.verdict, reasons: self.health.reasons.iter().map(hide).collect() },
             diagnosis: self.diagnosis.clone(),
             signing: self.signing.clone(),
+            spare_hosts: self.spare_hosts,
             rules: self.rules,
             replica: self.replica.clone(),
             leader: self.leader,
@@ -51,21 +57,19 @@ impl ClusterStatus {
             released: self.released.clone(),
             halted: self.halted.clone(),
             frozen: self.frozen.clone(),
-            warnings: public_warnings(&self.warnings),
+            warnings,
+            remedies: self.remedies.clone(),
             advice: public_warnings(&self.advice),
             p2p: self.p2p.clone(),
             last_failover: self.last_failover,
             leadership: self.leadership.clone(),
-        };
-        // The reasons quote the warnings, so they are derived again from what this reader may see.
-        summary.health = ClusterHealth::from_status(&summary);
-        summary
+        }
     }
 
-    /// Returns the status for a reader with the metrics key, which adds the coming duties, the nodes' names and the publishers'
-    /// transactions to the summary.
+    /// Returns the status for a reader with the metrics key, which adds the coming duties, the replicas' addresses, the nodes'
+    /// names and the publishers' transactions to the summary.
     pub fn for_monitoring(&self) -> Self {
-        let mut shown = Self { next_duties: self.next_duties.clone(), ..self.summary() };
+        let mut shown = Self { next_duties: self.next_duties.clone(), members: self.members.clone(), ..self.summary() };
         shown.native_publishers = self.native_publishers.iter().map(NativePublisher::for_monitoring).collect();
         shown.next_duties.iter_mut().flat_map(|next| &mut next.rollups).for_each(|rollup| rollup.error = None);
         if let Some((shown, full)) = shown.official_nodes.as_mut().zip(self.official_nodes.as_ref()) {
@@ -83,6 +87,8 @@ fn public_member(member: &MemberStatus) -> MemberStatus {
         witness: member.witness,
         reachable: member.reachable,
         condition: member.condition.clone(),
+        state: member.state.clone(),
+        reason: member.reason.clone(),
         rules: member.rules,
         lag: member.lag,
         version: member.version.clone(),

@@ -1,5 +1,7 @@
 //! The columns of the table of warnings.
 
+use super::WarningCode;
+
 /// The consequences of one warning. No column has a default, so the author of a new warning chooses each.
 #[derive(Clone, Copy, Debug)]
 pub struct WarningMeaning {
@@ -9,6 +11,8 @@ pub struct WarningMeaning {
     pub restart: RestartEffect,
     pub audience: MessageAudience,
     pub modes: WarningModes,
+    /// The problems of which the warning is only a consequence.
+    pub explained_by: &'static [WarningCause],
     /// The rules in `deploy/monitoring/alerts.yml` that report the warning or its cause.
     pub alerts: &'static [&'static str],
 }
@@ -22,8 +26,29 @@ impl WarningMeaning {
         restart: RestartEffect::AllowsRestart,
         audience: MessageAudience::AdminOnly,
         modes: WarningModes::BothModes,
+        explained_by: &[],
         alerts: &["OllinWarning"],
     };
+}
+
+/// A problem that explains a warning.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum WarningCause {
+    /// Some member takes no part.
+    Outage,
+    /// The cluster is not created or has no quorum, or this replica has halted.
+    OutOfService,
+    Warning(WarningCode),
+    /// No L1 endpoint works.
+    L1Down,
+    /// L1 is down, so its head is old and the clock seems ahead. It does not explain a difference from the other replicas' clocks.
+    OldL1Head,
+    /// Only this replica lacks keys, and another warning says why.
+    OwnKeyFault,
+    /// This replica waits for the processor, and so misses its own timeouts.
+    BusyHost,
+    /// This replica waits for the processor, and those waits are long enough to explain the age of L1's head.
+    BusyHostAtL1,
 }
 
 /// A warning's effect on `/ready`, by which Kubernetes takes a pod out of service.

@@ -4,36 +4,30 @@
 
 use std::time::Duration;
 
-use bytes::Bytes;
 use ollin_consensus::RecentLimit;
-use ollin_link::{Audience, Service};
+use ollin_link::{Service, ServiceId, Versioned};
 
-pub(super) const LIMITS: Service = Service { number: 10, version: 1, audience: Audience::FullMembers, queue: 16 };
-const LIMITS_WITH_IDS: Service = Service { version: 2, ..LIMITS };
+pub(super) const LIMITS: Service<LimitAges, LimitList> = Service::new(ServiceId::Limits);
 /// The last entry of every request of release 0.9.0. It is no limit.
 const ASKS_FOR_IDS: (u64, Duration) = (0, Duration::MAX);
 
-pub(super) fn encode_request(limits: &[RecentLimit]) -> Bytes {
-    LIMITS.encode(&Vec::from_iter(limits.iter().map(|limit| (limit.next_block_time, limit.age))))
+pub(super) type LimitAges = Vec<(u64, Duration)>;
+pub(super) type LimitList = Versioned<(), Vec<RecentLimit>>;
+
+pub(super) fn request_of(limits: &[RecentLimit]) -> LimitAges {
+    limits.iter().map(|limit| (limit.next_block_time, limit.age)).collect()
 }
 
 /// Returns the sender's recent limits, without their ids.
-pub(super) fn decode_request(message: &[u8]) -> Option<Vec<RecentLimit>> {
-    let mut limits: Vec<(u64, Duration)> = LIMITS.decode(message)?;
-    limits.pop_if(|last| *last == ASKS_FOR_IDS);
-    Some(limits.into_iter().map(|(next_block_time, age)| RecentLimit { next_block_time, id: None, age }).collect())
-}
-
-pub(super) fn encode_response(limits: &[RecentLimit]) -> Bytes {
-    LIMITS_WITH_IDS.encode(&limits)
-}
-
-pub(super) fn decode_response(message: &[u8]) -> Option<Vec<RecentLimit>> {
-    LIMITS_WITH_IDS.decode(message)
+pub(super) fn limits_in(mut request: LimitAges) -> Vec<RecentLimit> {
+    request.pop_if(|last| *last == ASKS_FOR_IDS);
+    request.into_iter().map(|(next_block_time, age)| RecentLimit { next_block_time, id: None, age }).collect()
 }
 
 #[cfg(test)]
 mod tests {
+    use ollin_link::Message;
+
     use super::*;
 
     const LIMIT: RecentLimit = RecentLimit { next_block_time: 100, id: Some(7), age: Duration::from_secs(5) };
@@ -43,9 +37,9 @@ mod tests {
 
     #[test]
     fn the_messages_keep_their_bytes_and_those_of_the_previous_release_are_read() {
-        assert_eq!([encode_request(&[LIMIT]), encode_response(&[LIMIT])], [REQUEST, RESPONSE]);
-        assert_eq!(decode_request(REQUEST).unwrap(), [RecentLimit { id: None, ..LIMIT }]);
-        assert_eq!(decode_request(REQUEST_OF_0_9_0), decode_request(REQUEST));
-        assert_eq!(decode_response(RESPONSE).unwrap(), [LIMIT]);
+        assert_eq!([request_of(&[LIMIT]).to_message(), LimitList::V2(vec![LIMIT]).to_message()], [REQUEST, RESPONSE]);
+        for request in [REQUEST, REQUEST_OF_0_9_0] {
+            assert_eq!(limits_in(LimitAges::from_message(request).unwrap()), [RecentLimit { id: None, ..LIMIT }]);
+        }
     }
 }

@@ -1,6 +1,7 @@
 //! Adds the nodes that have never connected to the status. Only the cluster's folder knows of them.
 
 use ollin_folder::source::{Description, NodeDescription};
+use ollin_judgement::Judgement;
 use ollin_schema::view::{ClusterStatus, StatusWarning, WarningCode};
 
 pub(super) fn add_warnings(status: &mut ClusterStatus, description: &Description) {
@@ -17,5 +18,6 @@ pub(super) fn add_warnings(status: &mut ClusterStatus, description: &Description
             "{name} has never connected: restart it and let it sync, run `ollin doctor`, or remove it from cluster.toml"
         ),
     }));
-    warnings.into_iter().for_each(|warning| status.add_readers_warning(warning));
+    status.warnings.extend(warnings);
+    Judgement::of(status).write_to(status);
 }

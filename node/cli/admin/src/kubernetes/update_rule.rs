@@ -5,8 +5,7 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ollin_client::{ReplicaHealth, StopRule, VoterState, locked_out_logins};
-use ollin_hosts::health::fault;
+use ollin_judgement::{ReplicaHealth, Shortcoming, Standard, StopRule, VoterState, locked_out_logins, reaching_logins};
 use ollin_schema::view::{ClusterPhase, ClusterStatus};
 use ollin_text::counted;
 
@@ -122,21 +121,20 @@ impl UpdateRule {
         }
         // An update that ends without a cluster that signs has failed, even if the cluster did not sign before.
         let is_last = !pods.values().any(|pod| pod.is_outdated);
-        if Some(ReplicaHealth::of(status)) < self.health.max(is_last.then_some(ReplicaHealth::Serving)) {
-            return Some(format!(
-                "does not work as it should: {}",
-                ollin_client::wrong_mode(status).map_or_else(|| fault(status), str::to_owned)
-            ));
-        }
-        let was_broken =
-            |login: &String| self.broken_paths.iter().filter_map(|paths| paths.get(&id)).any(|logins| logins.contains(login));
-        let locked_out = locked_out_logins(status, pods.values().filter_map(ReplicaPod::status));
-        let locked_out = locked_out.iter().filter(|login| !was_broken(login)).count();
-        if locked_out > 0 {
-            return Some(format!(
-                "has locked out {} that the other replicas let in: check the nodes' Secret, the certificates and the network policy",
-                counted(locked_out, "login")
-            ));
+        let health = self.health.max(is_last.then_some(ReplicaHealth::Serving)).unwrap_or(ReplicaHealth::Failing);
+        let others = pods.values().filter_map(ReplicaPod::status);
+        let broken = self.broken_paths.as_ref().and_then(|paths| paths.get(&id)).cloned().unwrap_or_default();
+        let logins = &others.clone().flat_map(reaching_logins).collect::<BTreeSet<_>>() - &broken;
+        match (Standard { health, logins }).shortcoming(status, others) {
+            Some(Shortcoming::Fault(fault)) => return Some(format!("does not work as it should: {fault}")),
+            Some(Shortcoming::LockedOut(logins)) => {
+                let remedy = "check the nodes' Secret, the certificates and the network policy";
+                return Some(format!(
+                    "has locked out {} that the other replicas let in: {remedy}",
+                    counted(logins.len(), "login")
+                ));
+            }
+            None => {}
         }
         let rule = StopRule::of(status);
         if rule.awaits_key_comparison && pods[&id].takes_part() {

@@ -1,8 +1,9 @@
 //! Formats the part of the status that only `ollin status --verbose` shows.
 
+use ollin_judgement::{Judgement, ProblemKind};
 use ollin_schema::view::{
     AttestationTally, ClusterStatus, DutyState, L2Tips, OfficialNodesSection, P2pSection, ProtectionName, ReleasedSlot, RoleName,
-    RollupSummary, SlashingSection, SlashingStage, SlashingState, SlashingTarget, TransactionsSection, is_consequence,
+    RollupSummary, SlashingSection, SlashingStage, SlashingState, SlashingTarget, TransactionsSection,
 };
 use ollin_stake::display::date;
 use ollin_text::counted;
@@ -19,8 +20,9 @@ const SLOTS_SHOWN: usize = 8;
 const SLASHING_TARGETS_SHOWN: usize = 20;
 
 pub(super) fn append(text: &mut StatusTextBuilder, status: &ClusterStatus) {
-    for warning in status.warnings.iter().filter(|warning| is_consequence(&warning.code, status)) {
-        text.line("consequence", &format!("{}: {}", warning.code, warning.message));
+    let problems = Judgement::of(status).problems.into_iter();
+    for warning in problems.filter(|problem| problem.is_consequence && matches!(problem.kind, ProblemKind::Warning(_))) {
+        text.line("consequence", &warning.message);
     }
     text.line("cluster", status.cluster_id.as_deref().unwrap_or("not created"));
     text.line("phase", or_dash(&status.phase.to_string()));

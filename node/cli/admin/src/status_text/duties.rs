@@ -3,15 +3,32 @@
 use ollin_schema::view::{ClusterStatus, ComingDuty, EpochDuties, NextDuties, SlotDuties};
 use ollin_stake::display::date;
 
+use super::Verbosity;
 use super::builder::StatusTextBuilder;
 
+/// The number of slots with a missed duty that the short status names.
+const MISSES_SHOWN: usize = 3;
+
 /// Appends the next and the last duties.
-pub(super) fn overview(text: &mut StatusTextBuilder, status: &ClusterStatus) {
+pub(super) fn overview(text: &mut StatusTextBuilder, status: &ClusterStatus, verbosity: Verbosity) {
     match &status.next_duties {
         Some(next) => first_duties(text, next),
         None => text.line("next duties", "shown with the admin key or the metrics key"),
     }
     text.line("last duties", &last_duties(&status.last_duties));
+    let misses = status.last_duties.iter().rev().filter(|slot| slot.missed > 0).map(|slot| {
+        let time = slot.slot_starts_at.map(|at| format!(" at {}", date(at))).unwrap_or_default();
+        format!("{} missed in slot {}{time}", slot.missed, slot.slot)
+    });
+    match verbosity {
+        Verbosity::Short => {
+            let latest = Vec::from_iter(misses.take(MISSES_SHOWN));
+            if !latest.is_empty() {
+                text.line("", &format!("{}; see `ollin duties missed`", latest.join(", ")));
+            }
+        }
+        Verbosity::Verbose => misses.for_each(|miss| text.line("", &miss)),
+    }
 }
 
 /// Renders the output of `ollin duties next`.
@@ -60,15 +77,5 @@ fn epoch(text: &mut StatusTextBuilder, label: &str, epoch: &EpochDuties, why_unk
 fn last_duties(slots: &[SlotDuties]) -> String {
     let Some(last) = slots.last() else { return "none since this replica started".to_owned() };
     let total = |count: fn(&SlotDuties) -> u64| slots.iter().map(count).fold(0, u64::saturating_add);
-    let miss = slots
-        .iter()
-        .rfind(|slot| slot.missed > 0)
-        .map(|slot| format!("; last missed in slot {}, see `ollin duties missed`", slot.slot));
-    format!(
-        "{} done and {} missed up to slot {}{}",
-        total(|slot| slot.done),
-        total(|slot| slot.missed),
-        last.slot,
-        miss.unwrap_or_default()
-    )
+    format!("{} done and {} missed up to slot {}", total(|slot| slot.done), total(|slot| slot.missed), last.slot)
 }

@@ -1,6 +1,7 @@
 //! Formats the tables about the members.
 
-use ollin_schema::view::{ClusterStatus, FitnessName, MemberCondition, MemberStatus};
+use ollin_judgement::Facts;
+use ollin_schema::view::{ClusterStatus, MemberStatus};
 
 use super::builder::StatusTextBuilder;
 use super::details::milliseconds;
@@ -8,7 +9,7 @@ use super::details::milliseconds;
 /// Appends the table of members. It has only what every replica knows, so it is the same at all that reach each other.
 pub(super) fn table(text: &mut StatusTextBuilder, status: &ClusterStatus) {
     let rows = Vec::from_iter(status.members.iter().map(|member| row(member, status)));
-    text.table("members", &["id", "role", "state", "release", "reason"], &rows);
+    text.table("members", &["id", "role", "state", "release", "host", "reason"], &rows);
 }
 
 /// Appends this replica's own measurements of each member.
@@ -36,23 +37,10 @@ fn row(member: &MemberStatus, status: &ClusterStatus) -> Vec<String> {
         (true, false) => "follower",
         (false, false) => "learner",
     };
-    let absence = match status.condition_of(member) {
-        MemberCondition::Running => None,
-        MemberCondition::Waiting => Some(("waiting", "it waits for the other voters after a reboot".to_owned())),
-        MemberCondition::Halted { reason } => Some(("HALTED", reason)),
-        MemberCondition::EmptyData => Some(("HALTED", "its data directory has no signing log".to_owned())),
-        MemberCondition::CutOff
-        | MemberCondition::PortClosed
-        | MemberCondition::Stopped
-        | MemberCondition::Failing
-        | MemberCondition::Silent => Some(("DOWN", "it does not answer".to_owned())),
-    };
-    if let Some((state, reason)) = absence {
-        return [&id, role, state, "-", &reason].map(str::to_owned).into();
-    }
-    let lowered = status.lowered_fitness(member);
-    let class = lowered.and_then(|fitness| fitness.class).unwrap_or(FitnessName::Fit);
-    let state = if member.witness { "witness" } else { class.as_str() };
-    let reason = lowered.map(|fitness| fitness.reasons.join("; ")).unwrap_or_default();
-    [&id, role, state, member.version.as_deref().unwrap_or("-"), &reason].map(str::to_owned).into()
+    let (state, reason) = Facts::of(status).state_of(member);
+    let is_out = ["down", "halted", "waiting"].contains(&state);
+    let state = if is_out && state != "waiting" { state.to_uppercase() } else { state.to_owned() };
+    let release = member.version.as_deref().filter(|_| !is_out).unwrap_or("-");
+    let host = member.address.as_deref().and_then(|address| address.rsplit_once(':')).map_or("", |(host, _)| host);
+    [&id, role, &state, release, host, &reason].map(str::to_owned).into()
 }

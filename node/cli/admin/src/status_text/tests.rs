@@ -1,9 +1,9 @@
 use alloy_primitives::Address;
+use ollin_judgement::sample::{judged, member, well, with_full_disk};
 use ollin_protocol::units::{L1BlockNumber, ReplicaId, Slot};
-use ollin_schema::view::sample::{judged, well, with_full_disk};
 use ollin_schema::view::{
     AttestationTally, ClusterHealth, ClusterPhase, MemberStatus, OfficialNode, P2pSection, ProtectionName, PublisherBalance,
-    ReleasedSlot, ReplicaFitness, StatusWarning, WarningCode,
+    ReleasedSlot, ReplicaFitness, SlotDuties, StatusWarning, WarningCode,
 };
 
 use super::*;
@@ -13,20 +13,7 @@ fn status() -> ClusterStatus {
         ClusterStatus { cluster_id: Some("ab".repeat(16)), leader: Some(ReplicaId::new(2)), ..ClusterStatus::default() };
     status.replica.id = ReplicaId::new(1);
     for (id, reachable) in [(1, Some(true)), (2, None), (13, Some(false))] {
-        let (id, raft_id) = (ReplicaId::new(id), id);
-        let (voter, lag) = (raft_id < 3, Some(raft_id));
-        status.members.push(MemberStatus {
-            id,
-            raft_id,
-            address: None,
-            voter,
-            witness: false,
-            reachable,
-            condition: None,
-            rules: None,
-            version: None,
-            lag,
-        });
+        status.members.push(MemberStatus { voter: id < 3, reachable, lag: Some(id), ..member(id) });
     }
     status.publishers.push(PublisherBalance { address: Address::ZERO, balance_wei: 1_234_567_890_123_456_789 });
     status.released = (0..12)
@@ -68,6 +55,26 @@ fn a_leader_and_a_follower_show_the_same_table_of_members() {
         let text = render(&status, Verbosity::Short, ColourMode::Plain);
         assert!(text.contains(table), "{text}");
     }
+}
+
+#[test]
+fn the_status_names_the_spare_hosts_the_members_hosts_and_the_time_of_each_miss() {
+    let mut status = well();
+    status.members[0].address = Some("one.example:7000".to_owned());
+    let duties = |slot, missed| SlotDuties {
+        rollup: None,
+        slot: Slot::new(slot),
+        slot_starts_at: Some(slot * 72),
+        has_proposal: false,
+        done: 1,
+        missed,
+        reason: None,
+    };
+    status.last_duties = vec![duties(1, 2), duties(2, 0), duties(3, 1)];
+    let text = render(&status, Verbosity::Short, ColourMode::Plain);
+    let misses = "1 missed in slot 3 at 1970-01-01T00:03:36Z, 2 missed in slot 1 at 1970-01-01T00:01:12Z";
+    assert!(["spare hosts     1 more may fail", "fit    one.example\n", misses].iter().all(|part| text.contains(part)), "{text}");
+    assert!(!render(&status.summary(), Verbosity::Short, ColourMode::Plain).contains("one.example"));
 }
 
 #[test]

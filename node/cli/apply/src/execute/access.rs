@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use futures::future::join_all;
-use ollin_client::{locked_out_logins, reaching_logins};
 use ollin_folder::source::logins::secrets;
 use ollin_folder::source::text_of;
 use ollin_hosts::companion_files::{COMPANION_HOSTS, COMPANION_SECRET};
@@ -13,6 +12,7 @@ use ollin_hosts::companion_view::CompanionView;
 use ollin_hosts::list::first_few;
 use ollin_hosts::probe::{NodeState, ProbeReply, ProbeRequest};
 use ollin_hosts::record::ReachedHosts;
+use ollin_judgement::{Shortcoming, Standard, reaching_logins};
 use ollin_schema::view::ClusterStatus;
 use serde::de::IgnoredAny;
 
@@ -65,20 +65,18 @@ impl StepExecutor<'_> {
         self.status_of(id).await.iter().flat_map(reaching_logins).collect()
     }
 
-    /// Fails if a login that has reached replica `id` `before` its restart now reaches only the others.
-    pub(super) async fn require_logins(&self, id: u64, status: &ClusterStatus, before: &BTreeSet<String>) -> Result<()> {
-        if before.is_subset(&reaching_logins(status)) {
-            return Ok(());
+    /// Fails unless the restarted replica `id`, which has given `status`, is back.
+    pub(super) async fn require_standard(&self, id: u64, status: &ClusterStatus, standard: &Standard) -> Result<()> {
+        let lacks_login = !standard.logins.is_subset(&reaching_logins(status));
+        let asked = self.observed.replicas.keys().filter(|other| lacks_login && **other != id);
+        match standard.shortcoming(status, join_all(asked.map(|other| self.status_of(*other))).await.iter().flatten()) {
+            Some(Shortcoming::Fault(fault)) => bail!(fault),
+            Some(Shortcoming::LockedOut(logins)) => bail!(
+                "the login {} reaches the other replicas, and no longer this one: give its companion the files that the folder has for it",
+                first_few(&logins)
+            ),
+            None => Ok(()),
         }
-        let others =
-            join_all(self.observed.replicas.keys().filter(|other| **other != id).map(|other| self.status_of(*other))).await;
-        let lost = &locked_out_logins(status, others.iter().flatten()) & before;
-        ensure!(
-            lost.is_empty(),
-            "the login {} reaches the other replicas, and no longer this one: give its companion the files that the folder has for it",
-            first_few(&lost)
-        );
-        Ok(())
     }
 
     async fn status_of(&self, id: u64) -> Option<ClusterStatus> {

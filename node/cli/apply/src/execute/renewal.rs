@@ -1,12 +1,12 @@
 //! Exchanges a member's certificate. The signing log records it, so the replica leaves the cluster and joins it again.
 
 use anyhow::{Context, Result};
-use ollin_client::ReplicaHealth;
 use ollin_folder::source::{CERTIFICATE, is_certificate_file};
 use ollin_hosts::AdminPort;
 use ollin_hosts::observed::HostName;
 use ollin_hosts::record::differing;
 use ollin_hosts::remote::HostAction;
+use ollin_judgement::{ReplicaHealth, Standard};
 use ollin_protocol::units::ReplicaId;
 use ollin_schema::MemberChange;
 
@@ -44,9 +44,10 @@ impl StepExecutor<'_> {
         }
         // A certificate that the companions refuse must not reach a second replica.
         let own = self.fleet.admin_port(id, &host.files).await?;
+        let standard = Standard { health: ReplicaHealth::Idle, logins: renewal.logins_before.clone() };
         let is_reached = async || {
             self.require_reached(&renewal.reached_before).await?;
-            self.require_logins(id, &own.status().await?, &renewal.logins_before).await
+            self.require_standard(id, &own.status().await?, &standard).await
         };
         self.wait(self.timeout, is_reached).await
     }

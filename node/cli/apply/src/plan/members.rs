@@ -1,8 +1,8 @@
 //! Names the change of the members that a replica needs. A run makes none of them without the operator.
 
-use ollin_client::ReplicaHealth;
 use ollin_hosts::observed::{ObservedCluster, ObservedHalt, ObservedMember, ObservedReplica};
-use ollin_schema::view::MOUNT_FIRST;
+use ollin_judgement::MOUNT_FIRST;
+use ollin_judgement::ReplicaHealth;
 
 use super::{ApplyFindings, Planner};
 

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use alloy_primitives::Address;
-use ollin_client::ReplicaHealth;
 use ollin_folder::source::logins::{login_keys, secrets};
 use ollin_folder::source::{ADMIN_KEY_HASH, AppliedFolder, ApplyHistory, CERTIFICATE, OVERRIDE_FILE};
 use ollin_hosts::companion_files::{COMPANION_SETTINGS, companion_setting};
 use ollin_hosts::list::first_few;
 use ollin_hosts::observed::{HostName, Observed, ObservedNode, ObservedReplica, settings_in};
 use ollin_hosts::record::is_keystore;
+use ollin_judgement::ReplicaHealth;
 use ollin_schema::release::require_supported;
 use ollin_schema::{CommandRefused, RefusalCode};
 use ollin_text::comma_separated;

@@ -1,7 +1,7 @@
 //! Decides whether a replica's certificate may be renewed now. The cluster lacks that replica until it has joined again.
 
-use ollin_client::ReplicaHealth;
 use ollin_hosts::companion_files::COMPANION_AUTHORITY;
+use ollin_judgement::ReplicaHealth;
 
 use super::Planner;
 use crate::wanted::FileScope;

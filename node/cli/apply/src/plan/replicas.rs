@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use alloy_primitives::Address;
-use ollin_client::{NeededKey, ReplicaHealth, StopRule, VoterState};
 use ollin_folder::ClusterUse;
 use ollin_folder::source::ADMIN_KEY_HASH;
 use ollin_folder::source::logins::login_files;
 use ollin_hosts::list::first_few;
 use ollin_hosts::observed::{HostName, ObservedCluster, ObservedMember, ObservedReplica, settings_in};
 use ollin_hosts::record::{differing, is_keystore};
+use ollin_judgement::{NeededKey, ReplicaHealth, StopRule, VoterState};
 use ollin_schema::view::KeyRole;
 use ollin_text::counted;
 

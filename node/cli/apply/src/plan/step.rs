@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use alloy_primitives::Address;
-use ollin_client::ReplicaHealth;
 use ollin_hosts::companion_files::{COMPANION_AUTHORITY, COMPANION_SETTINGS};
 use ollin_hosts::fallback::Fallback;
 use ollin_hosts::list::first_few;
@@ -12,6 +11,7 @@ use ollin_hosts::observed::{HostName, Installation, Observed, PendingRestart};
 use ollin_hosts::old_keys::OldKeys;
 use ollin_hosts::record::{AppliedRecord, differing, is_keystore};
 use ollin_hosts::setup::ListChange;
+use ollin_judgement::ReplicaHealth;
 use ollin_text::{comma_separated, counted};
 use serde::Serialize;
 

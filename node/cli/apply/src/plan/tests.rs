@@ -12,8 +12,8 @@ use std::assert_matches;
 
 use alloy_primitives::Address;
 use model::{HostsModel, NODES, WRONG_SETTING};
-use ollin_client::{NeededKey, ReplicaHealth};
 use ollin_hosts::observed::{ObservedHalt, ObservedMember, ObservedReplica};
+use ollin_judgement::{NeededKey, ReplicaHealth};
 use ollin_schema::RefusalCode;
 use ollin_schema::view::KeyRole;
 use rand::rngs::StdRng;

@@ -1,5 +1,5 @@
-use ollin_schema::view::sample::well;
-use ollin_schema::view::{FitnessName, OutageCause, ReplicaFitness, RoleName};
+use ollin_judgement::sample::well;
+use ollin_schema::view::{FitnessName, OutageCause, ReplicaFitness, RoleName, StatusWarning};
 use serde_json::json;
 
 use super::*;
@@ -16,16 +16,16 @@ fn running(id: u64, silent: &[u64]) -> ReplicaSighting {
     let class = Some(FitnessName::Fit);
     status.leadership.replicas =
         vec![ReplicaFitness { id: status.replica.id, class, reasons: Vec::new(), age_ms: Some(0), round_trip_us: None }];
-    ReplicaSighting { is_running: true, has_data: true, status: Some(status) }
+    ReplicaSighting { is_running: true, has_data: true, is_disk_full: false, status: Some(status) }
 }
 
 fn without_status(is_running: bool) -> ReplicaSighting {
-    ReplicaSighting { is_running, has_data: true, status: None }
+    ReplicaSighting { is_running, has_data: true, is_disk_full: false, status: None }
 }
 
 fn without_log() -> ReplicaSighting {
     let status = ClusterStatus { phase: ClusterPhase::Sealed, ..ClusterStatus::default() };
-    ReplicaSighting { is_running: true, has_data: true, status: Some(status) }
+    ReplicaSighting { is_running: true, has_data: true, is_disk_full: false, status: Some(status) }
 }
 
 fn causes(is_created: bool, replicas: impl IntoIterator<Item = ReplicaSighting>) -> Vec<(OutageCause, bool)> {
@@ -44,6 +44,13 @@ fn the_host_of_a_silent_member_shows_whether_it_is_stopped_failing_or_cut_off() 
     assert_eq!(beside_quorum(Some(without_status(false))), [(OutageCause::Stopped, false)]);
     assert_eq!(beside_quorum(Some(without_status(true))), [(OutageCause::Failing, false)]);
     assert_eq!(beside_quorum(Some(running(3, &[1, 2]))), [(OutageCause::CutOff, false)]);
+    for is_running in [false, true] {
+        let full = ReplicaSighting { is_disk_full: true, ..without_status(is_running) };
+        assert_eq!(beside_quorum(Some(full)), [(OutageCause::DiskFull, false)]);
+    }
+    let mut starved = running(3, &[1, 2]);
+    starved.status.as_mut().unwrap().warnings.push(StatusWarning { code: WarningCode::StarvedHost, message: String::new() });
+    assert_eq!(beside_quorum(Some(starved)), [(OutageCause::Starved, false)]);
 }
 
 #[test]

@@ -3,8 +3,8 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use ollin_client::ReplicaHealth;
 use ollin_folder::ClusterUse;
+use ollin_judgement::ReplicaHealth;
 use serde_json::json;
 
 use crate::admin_port::RemovedMember;

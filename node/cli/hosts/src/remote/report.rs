@@ -35,6 +35,8 @@ pub enum HostFact {
     RunningVersion,
     NodeVariables,
     RawKeys,
+    /// The free space on the disk of a replica's data, in KiB.
+    FreeSpace,
     Log,
     /// The default log driver of the host's Docker.
     LogDriver,

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use alloy_primitives::Address;
 use futures::future::{join, join_all};
-use ollin_doctor::Diagnosis;
+use ollin_doctor::CheckCode;
 use ollin_folder::source::{NodeKeys, RenderedNode};
 use ollin_hosts::finding::{CheckTopic, Finding, FindingVerdict};
 use ollin_hosts::list::first_few;
@@ -63,7 +63,7 @@ fn judge(reports: &BTreeMap<u64, Vec<Finding>>, needed: &BTreeSet<Address>) -> V
 fn stops(finding: &Finding, key: Option<Address>) -> bool {
     // A doctor that has given no report has no code either.
     let Some(code) = &finding.code else { return finding.verdict == FindingVerdict::Fail };
-    let Ok(diagnosis) = Diagnosis::deserialize(json!(code)) else { return false };
+    let Ok(diagnosis) = CheckCode::deserialize(json!(code)) else { return false };
     // A finding that names no accounts concerns all.
     let concerns = |key: Address| finding.accounts.is_empty() || finding.accounts.contains(&key);
     diagnosis.stops_replica() || (diagnosis.stops_keys() && key.is_some_and(concerns))

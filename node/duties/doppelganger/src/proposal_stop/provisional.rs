@@ -3,63 +3,45 @@
 //! Such a stop begins only if no full replica gets an answer from a second endpoint. So a host or an endpoint that is faulty alone
 //! stops nothing. The first other endpoint that has the attestation's slot confirms or ends the stop.
 
-use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
-use std::time::{Duration, Instant};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
-use futures::future::join_all;
-use ollin_consensus::{ForeignAttestation, ProvisionalChange, ServiceLink, SigningLog};
-use ollin_link::{Audience, Service, ServiceRequest};
+use ollin_consensus::{ForeignAttestation, ProvisionalChange, ServiceLink, SigningLog, runtime};
+use ollin_link::{Service, ServiceId};
 use ollin_protocol::units::ReplicaId;
-use tokio::sync::mpsc;
 
-use super::testimony::{Testimonies, Testimony, WatchedRollups};
+use super::testimony::{Testifier, Testimonies, Testimony};
 use super::{REQUEST_TIMEOUT, checkpoint_of};
 
-/// The service between replicas. A request is a [`ForeignAttestation`], and the response is [`Testimonies`]. It is used only from
-/// rules version 9 on.
-pub(super) const TESTIMONIES: Service = Service { number: 27, version: 1, audience: Audience::FullMembers, queue: 16 };
+/// The service between replicas. It is used only from rules version 9 on.
+pub(super) const TESTIMONIES: Service<ForeignAttestation, Testimonies> = Service::new(ServiceId::Testimonies);
 /// The time in which a replica must have heard its endpoints, of which one may hang until its request times out.
 const TESTIMONY_TIMEOUT: Duration = Duration::from_secs(40);
 const REVIEW_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Checks whether this replica, or one of the `others`, gets an answer about `cause` from another endpoint than `only`.
 pub(super) async fn second_endpoint_answers(
-    (rollups, link): (&WatchedRollups, &ServiceLink),
-    others: &[ReplicaId],
+    (l1, link): (&impl Testifier, &ServiceLink<ForeignAttestation, Testimonies>),
+    others: BTreeSet<ReplicaId>,
     cause: ForeignAttestation,
     only: &str,
 ) -> bool {
-    let request = TESTIMONIES.encode(&cause);
-    let ask = async |id: &ReplicaId| TESTIMONIES.decode(&link.ask_on(None, *id, &request, TESTIMONY_TIMEOUT).await?.ok()?);
-    let (own, theirs): (_, Vec<Option<Testimonies>>) =
-        tokio::join!(rollups.testimonies(cause, None), join_all(others.iter().map(ask)));
-    theirs.into_iter().flatten().chain([own]).flat_map(Testimonies::into_keys).any(|endpoint| endpoint != only)
-}
-
-/// Asks this replica's endpoints for the other replicas, until the signing log ends.
-pub(super) async fn answer(rollups: WatchedRollups, requests: mpsc::Receiver<ServiceRequest>) {
-    let answer_one = async |ServiceRequest { bytes, reply, .. }| {
-        if let Some(cause) = TESTIMONIES.decode(&bytes) {
-            // An error only means that the other replica has stopped waiting.
-            drop(reply.send(TESTIMONIES.encode(&rollups.testimonies(cause, None).await)));
-        }
-    };
-    let requests = futures::stream::unfold(requests, async |mut requests| Some((requests.recv().await?, requests)));
-    futures::StreamExt::for_each_concurrent(requests, TESTIMONIES.queue, answer_one).await;
+    let (own, theirs) = tokio::join!(l1.testimonies(cause, None), link.ask_all(others, &cause, TESTIMONY_TIMEOUT));
+    theirs.into_values().chain([own]).flat_map(Testimonies::into_keys).any(|endpoint| endpoint != only)
 }
 
 /// Confirms or ends each provisional stop as soon as another endpoint of this replica knows its cause, forever.
-pub(super) async fn review(log: SigningLog, rollups: WatchedRollups) -> ! {
+pub(super) async fn review(log: SigningLog, l1: &impl Testifier) -> ! {
     loop {
         let mut by_checkpoint = BTreeMap::new();
         for (cause, only) in log.provisional_stops() {
             let testimonies = match by_checkpoint.entry((checkpoint_of(&cause), only)) {
                 Entry::Occupied(known) => known.into_mut(),
-                Entry::Vacant(unknown) => unknown.insert(rollups.testimonies(cause, Some(only)).await),
+                Entry::Vacant(unknown) => unknown.insert(l1.testimonies(cause, Some(only)).await),
             };
             let says = |wanted| testimonies.values().any(|testimony| *testimony == wanted);
-            let deadline = Instant::now() + log.pace().stretch(REQUEST_TIMEOUT);
+            let deadline = runtime::now() + log.pace().stretch(REQUEST_TIMEOUT);
             let written = if says(Testimony::Shows) {
                 log.stop_proposals(cause, deadline).await
             } else if says(Testimony::Refutes) {
@@ -71,6 +53,6 @@ pub(super) async fn review(log: SigningLog, rollups: WatchedRollups) -> ! {
                 tracing::warn!(%error, "cannot record what a second L1 endpoint says of another signer, retrying");
             }
         }
-        tokio::time::sleep(REVIEW_INTERVAL).await;
+        runtime::sleep(REVIEW_INTERVAL).await;
     }
 }

@@ -17,7 +17,7 @@ const STUCK_AFTER_SLOTS: u64 = 2;
 
 /// What an endpoint that answers says of an attestation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum Testimony {
+pub enum Testimony {
     Shows,
     /// The endpoint has the attestation's whole slot, but not the attestation.
     Refutes,
@@ -26,7 +26,16 @@ pub(super) enum Testimony {
 }
 
 /// The testimonies of the endpoints that have answered, by each endpoint's scheme, host and port.
-pub(super) type Testimonies = BTreeMap<String, Testimony>;
+pub type Testimonies = BTreeMap<String, Testimony>;
+
+/// A replica's L1 endpoints and its clock, which the simulation replaces.
+pub trait Testifier: Sync {
+    /// Asks all endpoints about `attestation`, except the one whose name has the hash `except`.
+    fn testimonies(&self, attestation: ForeignAttestation, except: Option<B256>) -> impl Future<Output = Testimonies> + Send;
+
+    /// Returns the wall clock's time, in seconds.
+    fn unix_time(&self) -> u64;
+}
 
 /// This replica's L1 clients for the rollups that it watches. The handle is cheap to clone.
 #[derive(Clone, Default)]
@@ -42,9 +51,14 @@ impl WatchedRollups {
         let rollup = Arc::new(WatchedRollup { basics: basics.clone(), client: OnceCell::new() });
         self.0.send_modify(|rollups| drop(rollups.insert(basics.rollup().address, rollup)));
     }
+}
 
-    /// Asks all endpoints about `attestation`, except the one whose name has the hash `except`.
-    pub(super) async fn testimonies(&self, attestation: ForeignAttestation, except: Option<B256>) -> Testimonies {
+impl Testifier for WatchedRollups {
+    fn unix_time(&self) -> u64 {
+        ollin_clock::now().as_secs()
+    }
+
+    async fn testimonies(&self, attestation: ForeignAttestation, except: Option<B256>) -> Testimonies {
         let Some(rollup) = self.0.borrow().get(&attestation.rollup).cloned() else { return Testimonies::new() };
         let l1 = match rollup.client.get_or_try_init(|| L1::from_basics(rollup.basics.clone())).await {
             Ok(l1) => l1,
@@ -63,7 +77,7 @@ impl WatchedRollups {
 }
 
 /// Returns the hash by which the signing log knows an endpoint.
-pub(super) fn name_hash(endpoint: &str) -> B256 {
+pub fn name_hash(endpoint: &str) -> B256 {
     keccak256(endpoint)
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use alloy_primitives::Address;
 use ollin_consensus::LoginName;
 use ollin_l1::ExpectedTip;
-use ollin_link::{Audience, Service};
+use ollin_link::ServiceId;
 use serde::{Deserialize, Serialize};
 
 use super::{MAX_NODES, NodeLiveness};
@@ -94,7 +94,7 @@ impl NodeAbilities {
 }
 
 impl SharedRecord for NodeAbilities {
-    const SERVICE: Service = Service { number: 20, version: 1, audience: Audience::FullMembers, queue: 16 };
+    const SERVICE: ServiceId = ServiceId::NodeAbilities;
 
     fn merge(&mut self, other: Self) {
         other.0.into_iter().for_each(|(login, ability)| self.add(login, ability));

@@ -8,13 +8,11 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use alloy_primitives::B256;
-use futures::future::join_all;
-use ollin_consensus::{ServiceLink, SigningLog};
-use ollin_link::{Audience, Service, ServiceRequest};
+use ollin_consensus::SigningLog;
+use ollin_link::{Service, ServiceId};
 use ollin_protocol::units::ReplicaId;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use tokio::sync::mpsc;
 use tokio::time::sleep;
 
 use super::LoginKeys;
@@ -22,8 +20,8 @@ use crate::activity::PortActivity;
 use crate::listener::AccessControl;
 use crate::secrets::Secrets;
 
-const LOGIN_KEYS_SERVICE: Service = Service { number: 12, version: 1, audience: Audience::FullMembers, queue: 16 };
-const SECRETS_SERVICE: Service = Service { number: 16, version: 1, audience: Audience::FullMembers, queue: 16 };
+const LOGIN_KEYS_SERVICE: Service<Restrictions, Restrictions> = Service::new(ServiceId::LoginKeys);
+const SECRETS_SERVICE: Service<Restrictions, Restrictions> = Service::new(ServiceId::Secrets);
 const ROUND_INTERVAL: Duration = Duration::from_secs(1);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The time for which a difference must last before it is reported, and for which it is remembered without being seen again.
@@ -55,14 +53,14 @@ pub(crate) async fn compare_forever(log: &SigningLog, access: &AccessControl, ac
 
 async fn compare_file(
     log: &SigningLog,
-    service: Service,
+    service: Service<Restrictions, Restrictions>,
     fingerprint: impl Fn() -> Option<B256>,
     publish: impl Fn(Vec<ReplicaId>),
 ) -> ! {
     let own = || fingerprint().map_or(Restrictions::NoFile, Restrictions::File);
     let ((link, requests), differences) = (log.link(service), Mutex::new(Differences::default()));
     let record = |replica: ReplicaId, theirs: Option<Restrictions>| {
-        if theirs.is_some() || service.number == LOGIN_KEYS_SERVICE.number {
+        if theirs.is_some() || service.id == ServiceId::LoginKeys {
             differences.lock().record(replica, own(), theirs, Instant::now());
         }
     };
@@ -70,43 +68,23 @@ async fn compare_file(
         loop {
             sleep(ROUND_INTERVAL).await;
             if own() != Restrictions::NoFile {
-                ask_all(&link, service, own()).await.into_iter().for_each(|(replica, theirs)| record(replica, theirs));
+                let replicas = link.replicas();
+                let responses = link.ask_all(replicas.clone(), &own(), RESPONSE_TIMEOUT).await;
+                replicas.into_iter().for_each(|replica| record(replica, responses.get(&replica).copied()));
             }
             publish(differences.lock().lasting(Instant::now()));
         }
     };
-    let (never, ()) = tokio::join!(asking, respond(service, requests, own, record));
-    never
+    let answering = requests.serve(|from, theirs| {
+        record(from, Some(theirs));
+        Some(own())
+    });
+    tokio::join!(answering, asking).0
 }
 
 /// Tells the other replicas that this one has no ports for official nodes, and therefore needs no login keys file.
 pub async fn report_absent_ports(log: SigningLog) {
-    let (_, requests) = log.link(LOGIN_KEYS_SERVICE);
-    respond(LOGIN_KEYS_SERVICE, requests, || Restrictions::NoPorts, |_, _| {}).await;
-    std::future::pending().await
-}
-
-async fn ask_all(link: &ServiceLink, service: Service, own: Restrictions) -> Vec<(ReplicaId, Option<Restrictions>)> {
-    let (replicas, request) = (link.replicas(), service.encode(&own));
-    let responses = join_all(replicas.iter().map(|replica| link.ask(*replica, &request, RESPONSE_TIMEOUT))).await;
-    replicas
-        .into_iter()
-        .zip(responses)
-        .map(|(replica, bytes)| (replica, bytes.ok().and_then(|bytes| service.decode(&bytes))))
-        .collect()
-}
-
-async fn respond(
-    service: Service,
-    mut requests: mpsc::Receiver<ServiceRequest>,
-    own: impl Fn() -> Restrictions,
-    record: impl Fn(ReplicaId, Option<Restrictions>),
-) {
-    while let Some(ServiceRequest { from, bytes, reply }) = requests.recv().await {
-        record(from, service.decode(&bytes));
-        // An error only means that the other replica has stopped waiting.
-        drop(reply.send(service.encode(&own())));
-    }
+    log.link(LOGIN_KEYS_SERVICE).1.serve(|_, _| Some(Restrictions::NoPorts)).await
 }
 
 impl Differences {

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use alloy_primitives::Address;
 use ollin_consensus::{Duty, DutyKind, LoginName};
-use ollin_link::{Audience, Service};
+use ollin_link::ServiceId;
 use ollin_protocol::units::Slot;
 use serde::{Deserialize, Serialize};
 
@@ -96,7 +96,7 @@ impl Landings {
 }
 
 impl SharedRecord for Landings {
-    const SERVICE: Service = Service { number: 26, version: 1, audience: Audience::FullMembers, queue: 16 };
+    const SERVICE: ServiceId = ServiceId::NodeLandings;
 
     fn merge(&mut self, other: Self) {
         other.0.into_iter().for_each(|built| self.add(built));

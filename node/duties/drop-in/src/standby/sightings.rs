@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use alloy_primitives::Address;
 use ollin_consensus::{Duty, Holder, LoginName, MAX_ROLLUPS, NodeId};
-use ollin_link::{Audience, Service};
+use ollin_link::ServiceId;
 use ollin_protocol::units::Slot;
 use serde::{Deserialize, Serialize};
 
@@ -116,7 +116,7 @@ impl Sightings {
 }
 
 impl SharedRecord for Sightings {
-    const SERVICE: Service = Service { number: 9, version: 1, audience: Audience::FullMembers, queue: 16 };
+    const SERVICE: ServiceId = ServiceId::NodeSightings;
 
     fn merge(&mut self, other: Self) {
         other.0.into_iter().take(MAX_NODES).for_each(|(node, sighting)| self.add(node, sighting));

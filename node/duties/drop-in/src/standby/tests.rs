@@ -12,6 +12,7 @@ use super::*;
 use crate::exchange::SharedRecord;
 use crate::node_events::NodeEvents;
 use crate::{NodeLiveness, NodeProblem, PortActivity};
+use ollin_link::Message;
 
 const SCHEDULE: Schedule = Schedule { genesis_time: 0, slot_duration: 20, epoch_duration: 32, ethereum_slot_duration: 4 };
 pub(super) const ROLLUP: Address = Address::repeat_byte(1);
@@ -236,8 +237,8 @@ fn fuzzed_sightings_never_exceed_the_limit_of_nodes() {
     let (mut full, mut seed) = (History::default(), History::default());
     (0..2 * MAX_NODES).for_each(|number| full.start(&number.to_string()));
     seed.at(100, 0).sign("one", duty(100, DutyKind::Attestation));
-    Fuzz::new("sightings").seeds([Sightings::SERVICE.encode(&seed.sightings).to_vec()]).run(|bytes| {
-        let Some(received) = Sightings::SERVICE.decode(bytes) else { return };
+    Fuzz::new("sightings").seeds([Message::to_message(&seed.sightings).to_vec()]).run(|bytes| {
+        let Some(received) = Sightings::from_message(bytes) else { return };
         let mut sightings = full.sightings.clone();
         sightings.merge(received);
         assert_eq!(sightings.nodes().count(), MAX_NODES);

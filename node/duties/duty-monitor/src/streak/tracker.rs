@@ -1,12 +1,12 @@
 //! The task that exchanges the tallies of finished slots with the other replicas, and keeps the count of slots missed in a row.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use alloy_primitives::Address;
 use futures::future::{join, join_all};
 use ollin_consensus::{ServiceLink, SetupPhase, SigningLog};
-use ollin_link::{Audience, Service, ServiceRequest};
+use ollin_link::{Inbox, Service, ServiceId, Versioned};
 use ollin_protocol::units::{ReplicaId, Slot};
 use ollin_schema::view::{MissReason, RECENT_SLOTS, SlotDuties};
 use tokio::sync::{mpsc, watch};
@@ -16,11 +16,8 @@ use super::{
     AttesterCounts, AttesterCountsFeed, DutyCount, LastDutiesFeed, MissStreak, SecondOpinion, SlotReview, SlotTally, StreakFeed,
 };
 
-/// The service by which a replica asks another for its tally of a slot. The request is a `Slot`. The response is an optional
-/// [`SlotTally`], which is `None` if the replica has not reviewed that slot.
-const TALLY_SERVICE: Service = Service { number: 7, version: 1, audience: Audience::Members, queue: 16 };
-/// Version 2 of the request, for a later rollup. It holds the rollup's address and the slot, and its response is that of version 1.
-const LATER_ROLLUP_REQUEST: Service = Service { version: 2, ..TALLY_SERVICE };
+/// The service by which a replica asks another for its tally of a slot. The response is `None` if it has not reviewed that slot.
+const TALLY_SERVICE: Service<TallyRequest, Option<SlotTally>> = Service::new(ServiceId::DutyTallies);
 /// The time for which another replica is asked for its tally. It may review the slot later than this replica, because its clock
 /// or its L1 endpoint is behind.
 const TALLY_TIMEOUT: Duration = Duration::from_secs(4);
@@ -30,13 +27,16 @@ const KEPT_SLOTS: usize = 64;
 
 /// The address of a later rollup, or `None` for the cluster's first rollup.
 type LaterRollup = Option<Address>;
+/// A slot of the first rollup, or in version 2 a later rollup with a slot of its own.
+type TallyRequest = Versioned<Slot, (Address, Slot)>;
+type TallyLink = ServiceLink<TallyRequest, Option<SlotTally>>;
 type RecentTallies = BTreeMap<LaterRollup, BTreeMap<Slot, SlotTally>>;
 
 /// The task that counts the slots in a row with a missed duty.
 pub(crate) struct StreakTracker {
     replica: ReplicaId,
-    link: ServiceLink,
-    requests: mpsc::Receiver<ServiceRequest>,
+    link: TallyLink,
+    requests: Inbox<TallyRequest, Option<SlotTally>>,
     reviews: mpsc::Receiver<(LaterRollup, StreakEvent)>,
     tallies: watch::Receiver<RecentTallies>,
     streak: watch::Sender<Option<MissStreak>>,
@@ -93,16 +93,15 @@ impl StreakTracker {
 
     /// Counts the reviewed slots and serves the other replicas, for as long as the signing log runs.
     pub(crate) async fn run(self) {
-        let Self { replica, link, mut requests, mut reviews, tallies, streak, by_attester, last_duties, mut awaits_first_duty } =
+        let Self { replica, link, requests, mut reviews, tallies, streak, by_attester, last_duties, mut awaits_first_duty } =
             self;
-        let serve = async {
-            while let Some(ServiceRequest { bytes, reply, .. }) = requests.recv().await {
-                if let Some((rollup, slot)) = decode_request(&bytes) {
-                    let tally = tallies.borrow().get(&rollup).and_then(|tallies| tallies.get(&slot).copied());
-                    drop(reply.send(TALLY_SERVICE.encode(&tally)));
-                }
-            }
-        };
+        let serve = requests.serve(|_, request| {
+            let (rollup, slot) = match request {
+                Versioned::V1(slot) => (None, slot),
+                Versioned::V2((rollup, slot)) => (Some(rollup), slot),
+            };
+            Some(tallies.borrow().get(&rollup).and_then(|tallies| tallies.get(&slot).copied()))
+        });
         let count = async {
             // Create the series at once. Prometheus cannot see the first increase of a counter that it has never seen at zero.
             add_to_metrics(&SlotTally::default());
@@ -160,14 +159,9 @@ impl ReviewSender {
     }
 }
 
-fn decode_request(bytes: &[u8]) -> Option<(LaterRollup, Slot)> {
-    let later = || LATER_ROLLUP_REQUEST.decode(bytes).map(|(rollup, slot)| (Some(rollup), slot));
-    TALLY_SERVICE.decode(bytes).map(|slot| (None, slot)).or_else(later)
-}
-
-async fn gather_opinions(link: &ServiceLink, own: ReplicaId, rollup: LaterRollup, review: &SlotReview) -> Opinions {
+async fn gather_opinions(link: &TallyLink, own: ReplicaId, rollup: LaterRollup, review: &SlotReview) -> Opinions {
     let asked = match &review.second_opinion {
-        SecondOpinion::Nobody => Vec::new(),
+        SecondOpinion::Nobody => BTreeSet::new(),
         SecondOpinion::Leaders { latest_first, .. } => latest_first.iter().copied().filter(|leader| *leader != own).collect(),
         SecondOpinion::Everybody => link.replicas(),
     };
@@ -178,11 +172,10 @@ async fn gather_opinions(link: &ServiceLink, own: ReplicaId, rollup: LaterRollup
 }
 
 /// Asks `replica` until it has a tally of `slot`. Returns `None` at once if the replica is down or lacks the service.
-async fn request_tally(link: &ServiceLink, replica: ReplicaId, rollup: LaterRollup, slot: Slot) -> Option<SlotTally> {
-    let request = rollup.map_or_else(|| TALLY_SERVICE.encode(&slot), |rollup| LATER_ROLLUP_REQUEST.encode(&(rollup, slot)));
+async fn request_tally(link: &TallyLink, replica: ReplicaId, rollup: LaterRollup, slot: Slot) -> Option<SlotTally> {
+    let request = rollup.map_or(Versioned::V1(slot), |rollup| Versioned::V2((rollup, slot)));
     loop {
-        let response = link.ask(replica, &request, TALLY_TIMEOUT).await.ok()?;
-        if let Some(tally) = TALLY_SERVICE.decode::<Option<SlotTally>>(&response)? {
+        if let Some(tally) = link.ask(replica, &request, TALLY_TIMEOUT).await.ok()? {
             return Some(tally);
         }
         tokio::time::sleep(RETRY_BACKOFF).await;
@@ -196,6 +189,7 @@ fn append_slot(list: &mut VecDeque<SlotDuties>, rollup: LaterRollup, slot: Slot,
         list.push_back(SlotDuties {
             rollup,
             slot,
+            slot_starts_at: None,
             has_proposal: proposals != DutyCount::default(),
             done: proposals.done.saturating_add(attestations.done),
             missed: proposals.missed.saturating_add(attestations.missed),
@@ -219,23 +213,24 @@ fn add_to_metrics(tally: &SlotTally) {
 #[cfg(test)]
 mod tests {
     use ollin_fuzz::Fuzz;
+    use ollin_link::Message;
 
     use super::*;
 
     #[test]
     fn a_request_for_a_tally_means_the_first_rollup_unless_it_names_another() {
         let (rollup, slot) = (Address::repeat_byte(7), Slot::new(5));
-        assert_eq!(decode_request(&[1, 5]), Some((None, slot)));
-        assert_eq!(decode_request(&LATER_ROLLUP_REQUEST.encode(&(rollup, slot))), Some((Some(rollup), slot)));
-        assert_eq!(decode_request(&[2, 5]), None);
+        assert_eq!(TallyRequest::from_message(&[1, 5]), Some(Versioned::V1(slot)));
+        assert_eq!(TallyRequest::V2((rollup, slot)).to_message(), [&[2, 20][..], &[7; 20], &[5]].concat());
+        assert_eq!(TallyRequest::from_message(&[2, 5]), None);
     }
 
     #[test]
     fn slot_tally_encoding_is_stable_and_one_fuzzed_tally_never_triggers_a_streak_warning() {
-        let response = TALLY_SERVICE.encode(&Some(SlotTally::missed_proposal(MissReason::InvalidProposal)));
+        let response = Some(SlotTally::missed_proposal(MissReason::InvalidProposal)).to_message();
         assert_eq!(response, [1, 1, 0, 1, 1, 31, 0, 0, 0][..]);
         Fuzz::new("slot-tally").seeds([Vec::from(response)]).run(|bytes| {
-            let Some(Some(tally)) = TALLY_SERVICE.decode::<Option<SlotTally>>(bytes) else { return };
+            let Some(Some(tally)) = Option::<SlotTally>::from_message(bytes) else { return };
             let streak = MissStreak::after(None, Slot::new(1), &tally, ReplicaId::new(1));
             assert_eq!(streak.is_some(), tally.reason().is_some());
             assert_eq!(streak.and_then(|streak| streak.warning()), None);

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use alloy_primitives::{Address, B256};
 use futures::future::{join, join_all};
-use ollin_consensus::{MemberKind, RecordedAttempt, ServiceLink, SigningLog};
-use ollin_link::{Audience, Service, ServiceRequest};
+use ollin_consensus::{RecordedAttempt, ServiceLink, SigningLog, runtime};
+use ollin_link::{Service, ServiceId};
 use ollin_protocol::units::ReplicaId;
 use ollin_publisher::{AccountRecord, EndpointRefusal, SendRecord};
 use serde::{Deserialize, Serialize};
@@ -14,8 +14,7 @@ use tokio::sync::watch;
 
 use super::judge::LandingHistory;
 
-/// The service between replicas. Both request and response are a [`LandingReport`].
-pub(super) const LANDING_SERVICE: Service = Service { number: 25, version: 1, audience: Audience::FullMembers, queue: 16 };
+const LANDING_SERVICE: Service<LandingReport, LandingReport> = Service::new(ServiceId::LandingReports);
 /// The interval at which an unchanged report is sent again, for a replica that has missed it.
 const REPEAT_INTERVAL: Duration = Duration::from_secs(10);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -63,40 +62,35 @@ impl LandingReports {
     }
 
     /// Sends this replica's report to the other full replicas whenever it changes, and answers theirs. This never returns.
-    pub(super) async fn exchange(&self, log: &SigningLog) {
-        let (link, mut requests) = log.link(LANDING_SERVICE);
-        let answer = async {
-            while let Some(ServiceRequest { from, bytes, reply }) = requests.recv().await {
-                self.store(from, &bytes);
-                // An error only means that the other replica has stopped waiting.
-                drop(reply.send(LANDING_SERVICE.encode(&self.own())));
-            }
-        };
+    pub async fn exchange(&self, log: &SigningLog) {
+        let (link, requests) = log.link(LANDING_SERVICE);
+        let answer = requests.serve(|from, report| {
+            self.store(from, report);
+            Some(self.own())
+        });
         let tell = async {
             let mut record = self.record.subscribe();
             let mut history = self.history.subscribe();
             loop {
-                let mut members = log.leadership().members();
-                members.retain(|member| member.kind == MemberKind::Full && member.id != log.replica());
-                join_all(members.iter().map(|member| self.exchange_with(&link, member.id))).await;
+                join_all(link.full_members().into_iter().map(|member| self.exchange_with(&link, member))).await;
                 tokio::select! {
+                    biased;
                     _ = record.changed() => {}
                     _ = history.changed() => {}
-                    () = tokio::time::sleep(REPEAT_INTERVAL) => {}
+                    () = runtime::sleep(REPEAT_INTERVAL) => {}
                 }
             }
         };
         join(answer, tell).await;
     }
 
-    async fn exchange_with(&self, link: &ServiceLink, replica: ReplicaId) {
-        let request = LANDING_SERVICE.encode(&self.own());
+    async fn exchange_with(&self, link: &ServiceLink<LandingReport, LandingReport>, replica: ReplicaId) {
         let known = self.others.borrow().get(&replica).cloned();
-        let Ok(response) = link.ask(replica, &request, REQUEST_TIMEOUT).await else { return };
+        let Ok(response) = link.ask(replica, &self.own(), REQUEST_TIMEOUT).await else { return };
         // A request of that replica may have overtaken the response, and is then the newer report.
         let is_overtaken = self.others.borrow().get(&replica) != known.as_ref();
         if !is_overtaken {
-            self.store(replica, &response);
+            self.store(replica, response);
         }
     }
 
@@ -104,9 +98,8 @@ impl LandingReports {
         LandingReport { history: *self.history.borrow(), accounts: self.record.borrow().accounts.clone() }
     }
 
-    pub(super) fn store(&self, from: ReplicaId, bytes: &[u8]) {
-        let report = LANDING_SERVICE.decode::<LandingReport>(bytes);
-        self.others.send_modify(|others| others.extend(report.map(|report| (from, report))));
+    pub(super) fn store(&self, from: ReplicaId, report: LandingReport) {
+        self.others.send_modify(|others| drop(others.insert(from, report)));
     }
 
     /// Returns each replica's record of `publisher`. This replica's comes first, and has no id.

@@ -7,11 +7,12 @@ use std::time::Duration;
 use alloy_primitives::{Address, B256};
 use ollin_consensus::Term;
 use ollin_fuzz::Fuzz;
+use ollin_link::Message;
 use ollin_publisher::LandingFailureKind::{self, Missed, Refused};
 use ollin_publisher::{AccountRecord, EndpointRefusal, SentAttempt};
 
 use super::judge::LandingHistory;
-use super::reports::{LANDING_SERVICE, LandingReport};
+use super::reports::LandingReport;
 use super::*;
 use crate::fitness::FitnessClass::{self, Degraded, Draining, Fit, Unable};
 use crate::fitness::{Assessment, HandOverDecision, HandOverHistory, HandOverInputs, HealthReport};
@@ -214,19 +215,19 @@ fn the_last_refusal_is_the_newest_of_any_replica() {
     let refused_at = || reports.last_refusal(ReplicaId::new(1), publisher).map(|(replica, _)| replica.get());
     assert_eq!(refused_at(), None);
     reports.record().send_modify(|record| record.accounts = report(9).accounts);
-    reports.store(ReplicaId::new(2), &LANDING_SERVICE.encode(&report(8)));
+    reports.store(ReplicaId::new(2), report(8));
     assert_eq!(refused_at(), Some(1));
-    reports.store(ReplicaId::new(3), &LANDING_SERVICE.encode(&report(10)));
+    reports.store(ReplicaId::new(3), report(10));
     assert_eq!(refused_at(), Some(3));
 }
 
 #[test]
 fn a_landing_report_has_a_stable_encoding_and_a_fuzzed_one_survives_a_round_trip() {
-    let encoded = LANDING_SERVICE.encode(&report(9)).to_vec();
+    let encoded = report(9).to_message().to_vec();
     let expected = [[1, 1, 2, 1, 9, 1, 1, 20].as_slice(), &[7; 20], &[1, 3, 4, 32], &[5; 32], &[1, 9, 3, 6, 1, b'x']];
     assert_eq!(encoded, expected.concat());
     Fuzz::new("landing-report").seeds([encoded]).run(|bytes| {
-        let Some(report) = LANDING_SERVICE.decode::<LandingReport>(bytes) else { return };
-        assert_eq!(LANDING_SERVICE.decode(&LANDING_SERVICE.encode(&report)), Some(report));
+        let Some(report) = LandingReport::from_message(bytes) else { return };
+        assert_eq!(LandingReport::from_message(&report.to_message()), Some(report));
     });
 }

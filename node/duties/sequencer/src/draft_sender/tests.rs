@@ -5,11 +5,11 @@ use futures::future::join_all;
 use ollin_builder::sample::several;
 use ollin_consensus::certificates::{self, NewReplica};
 use ollin_consensus::{Binding, ConsensusConfig, RaftTimers, RecoveryStatus};
+use ollin_link::{Message, ServiceRequest};
 use ollin_protocol::header::{BlockHeader, CheckpointHeader};
 use ollin_protocol::payload::BlockPayload;
 use ollin_protocol::units::{BlockIndex, CheckpointNumber};
 use tempfile::TempDir;
-use tokio::sync::mpsc::Receiver;
 use tokio::task::JoinHandle;
 
 use super::*;
@@ -55,7 +55,7 @@ impl Cluster {
     }
 
     /// Returns the leader's draft sender, and the queues in which its two followers receive drafts.
-    fn leader_and_drafts(&self) -> (DraftSender, [Receiver<ServiceRequest>; 2]) {
+    fn leader_and_drafts(&self) -> (DraftSender, [DraftInbox; 2]) {
         let open = |index: usize| DraftSender::open(self.logs[index].clone());
         (open(0).0, [open(1).1, open(2).1])
     }
@@ -73,8 +73,8 @@ fn begin(leader: &DraftSender, slot: u64) -> JoinHandle<()> {
     })
 }
 
-fn answer(question: ServiceRequest, answer: &Result<DraftResult, NotReady>) {
-    question.reply.send(DRAFT_SERVICE.encode(answer)).unwrap();
+fn answer(question: ServiceRequest<SentDraft, DraftResponse>, answer: &DraftResponse) {
+    question.reply.send(answer);
 }
 
 /// Returns a draft for `slot` and the expected result of executing it.
@@ -107,10 +107,10 @@ fn open_draft() -> Draft {
 
 /// Receives the next draft at a follower. Panics if `begun`, the leader's task that waits for a confirmation, ends first, because
 /// the leader would then claim an unconfirmed draft.
-async fn asked(drafts: &mut Receiver<ServiceRequest>, begun: &mut JoinHandle<()>) -> ServiceRequest {
+async fn asked(drafts: &mut DraftInbox, begun: &mut JoinHandle<()>) -> ServiceRequest<SentDraft, DraftResponse> {
     tokio::select! {
         biased;
-        asked = drafts.recv() => asked.unwrap(),
+        asked = drafts.0.next() => asked,
         _ = begun => panic!("the checkpoint would be claimed before anybody was ready"),
     }
 }
@@ -122,7 +122,7 @@ async fn the_leader_waits_until_one_follower_has_executed_its_draft() {
     let (draft, own) = drafted(10);
     let mut begun = begin(&leader, 10);
     let (one, other) = (asked(&mut first, &mut begun).await, asked(&mut second, &mut begun).await);
-    assert_eq!((&Draft::decode(&one.bytes).unwrap(), &Draft::decode(&other.bytes).unwrap()), (&draft, &draft));
+    assert_eq!([&one.message, &other.message], [&SentDraft::V2(draft); 2]);
     answer(one, &Err(NotReady::Unable { reason: "L1 is not read".to_owned() }));
     assert_eq!(leader.protection(own.slot), None, "it waits for the other one");
     answer(other, &Ok(own.clone()));
@@ -166,7 +166,7 @@ async fn a_slot_stays_unprotected_once_followers_fail_to_execute_one_of_its_bloc
         let (asking, own) = (leader.clone(), own.clone());
         let mut begun = tokio::spawn(async move { _ = asking.send_and_wait(&open_draft(), &own, WAIT).await });
         let question = asked(&mut first, &mut begun).await;
-        assert_eq!(Draft::decode(&question.bytes), Some(open_draft()));
+        assert_eq!(question.message, SentDraft::V2(open_draft()));
         answer(question, &said);
         begun.await.unwrap();
         assert_eq!(leader.protection(Slot::new(9)), Some(protection));
@@ -175,12 +175,9 @@ async fn a_slot_stays_unprotected_once_followers_fail_to_execute_one_of_its_bloc
 }
 
 #[test]
-fn a_single_block_draft_is_sent_in_version_2_and_also_read_as_release_0_9_0_sends_it() {
+fn a_single_block_draft_is_also_read_as_release_0_9_0_sends_it() {
     let (draft, _) = drafted(9);
-    assert_eq!(BLOCK_DRAFT_SERVICE.decode(&draft.encode()), Some(draft.clone()));
-    assert_eq!(Draft::decode(&draft.encode()), Some(draft.clone()));
-    let of_previous_release = DRAFT_SERVICE.encode(&(PROPOSER, draft.claims.checkpoint.as_ref().unwrap()));
-    assert_eq!(Draft::decode(&of_previous_release), Some(draft));
+    assert_eq!(Draft::checked(SentDraft::V1((PROPOSER, draft.claims.checkpoint.clone().unwrap()))), Some(draft));
 }
 
 mod fuzz {
@@ -189,11 +186,13 @@ mod fuzz {
     #[test]
     fn a_fuzzed_draft_is_rejected_or_survives_encoding_and_decoding() {
         let (draft, ready) = drafted(9);
-        let seeds = [draft.encode(), open_draft().encode(), DRAFT_SERVICE.encode(&Ok::<_, NotReady>(ready))];
+        let encode = |draft: &Draft| SentDraft::V2(draft.clone()).to_message();
+        let decode = |bytes: &[u8]| SentDraft::from_message(bytes).and_then(Draft::checked);
+        let seeds = [encode(&draft), encode(&open_draft()), DraftResponse::Ok(ready).to_message()];
         ollin_fuzz::Fuzz::new("draft").seeds(seeds.map(Vec::from)).run(|bytes| {
-            drop(DRAFT_SERVICE.decode::<Result<DraftResult, NotReady>>(bytes));
-            let Some(draft) = Draft::decode(bytes) else { return };
-            assert_eq!(Draft::decode(&draft.encode()), Some(draft));
+            drop(DraftResponse::from_message(bytes));
+            let Some(draft) = decode(bytes) else { return };
+            assert_eq!(decode(&encode(&draft)), Some(draft));
         });
     }
 }

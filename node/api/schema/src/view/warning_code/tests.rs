@@ -51,6 +51,15 @@ fn every_code_is_written_and_read_as_its_name() {
 }
 
 #[test]
+fn a_remedy_is_the_manuals_text_without_the_targets_of_links() {
+    assert_eq!(
+        WarningCode::Recovering.remedy().unwrap(),
+        "This replica is waiting for other voters after a restart. Start those voters."
+    );
+    assert!(WarningCode::DOCUMENTED.iter().all(|(code, _)| !code.remedy().unwrap().contains(['[', ']'])));
+}
+
+#[test]
 fn a_code_of_another_release_keeps_its_name() {
     let code = WarningCode::deserialize(json!("added_later")).unwrap();
     assert_eq!(code.to_string(), "added_later");

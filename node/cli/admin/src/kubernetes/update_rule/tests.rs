@@ -2,9 +2,9 @@ use std::assert_matches;
 
 use UpdateStep::{Done, Replace, Wait};
 use alloy_primitives::Address;
+use ollin_judgement::sample::well;
 use ollin_protocol::units::ReplicaId;
-use ollin_schema::view::sample::well;
-use ollin_schema::view::{FitnessName, KeyDifference, KeyRole, KeysSection, L1Endpoint, OfficialNodesSection, ReplicaFitness};
+use ollin_schema::view::{FitnessName, KeyDifference, KeyRole, KeysSection, OfficialNodesSection, ReplicaFitness};
 
 use super::*;
 
@@ -16,7 +16,6 @@ fn outdated_pods() -> Pods {
         let mut status = well();
         (status.replica.id, status.replica.raft_id, status.replica.signs_only) = (ReplicaId::new(id), id, true);
         env!("CARGO_PKG_VERSION").clone_into(&mut status.version);
-        status.l1.endpoints.push(L1Endpoint { url: None, healthy: true, head: None, error: None });
         status.official_nodes = Some(OfficialNodesSection {
             ports_open: true,
             attesters: status.attesters.clone(),

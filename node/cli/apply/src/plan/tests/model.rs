@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use alloy_primitives::Address;
-use ollin_client::ReplicaHealth;
 use ollin_folder::source::logins::secrets;
 use ollin_folder::source::{AppliedFolder, ApplyHistory, Files, RenderedCluster, RenderedNode, env_file, text_of};
 use ollin_hosts::companion_files::COMPANION_SETTINGS;
 use ollin_hosts::observed::{HostName, Installation, Observed, ObservedCluster, ObservedMember, ObservedNode, ObservedReplica};
+use ollin_judgement::ReplicaHealth;
 use ollin_schema::CommandRefused;
 use serde_json::json;
 

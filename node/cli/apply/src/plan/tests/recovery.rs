@@ -1,9 +1,9 @@
 //! Checks the steps after `cluster recover` has made replica 3 the only member.
 
-use ollin_client::ReplicaHealth;
 use ollin_folder::source::{Standing, env_file};
 use ollin_hosts::companion_files::COMPANION_SETTINGS;
 use ollin_hosts::observed::{HostName, Observed};
+use ollin_judgement::ReplicaHealth;
 use ollin_schema::CommandRefused;
 
 use super::model::HostsModel;

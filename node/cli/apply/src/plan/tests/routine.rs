@@ -1,8 +1,8 @@
 //! Checks the plan for a new admin key, for a renewal, and for hosts that join or are gone.
 
-use ollin_client::ReplicaHealth;
 use ollin_folder::source::{Renewal, Standing};
 use ollin_hosts::observed::{HostName, Observed};
+use ollin_judgement::ReplicaHealth;
 use ollin_schema::RefusalCode;
 
 use super::model::HostsModel;

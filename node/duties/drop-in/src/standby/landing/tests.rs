@@ -4,6 +4,7 @@ use ollin_fuzz::Fuzz;
 
 use super::super::tests::{History, ROLLUP, duty, node};
 use super::*;
+use ollin_link::Message;
 
 const NODES: [&str; 3] = ["one", "two", "three"];
 
@@ -123,8 +124,8 @@ fn fuzzed_landings_never_exceed_their_limit() {
     let built =
         |number: usize| BuiltSlot { slot: Slot::new(1), has_landed: false, rollup: ROLLUP, node: node(&number.to_string()) };
     let full = Landings((1..=MAX_BUILDERS).map(built).collect());
-    Fuzz::new("landings").seeds([Landings::SERVICE.encode(&Landings([built(0)].into())).to_vec()]).run(|bytes| {
-        let Some(received) = Landings::SERVICE.decode(bytes) else { return };
+    Fuzz::new("landings").seeds([Message::to_message(&Landings([built(0)].into())).to_vec()]).run(|bytes| {
+        let Some(received) = Landings::from_message(bytes) else { return };
         let mut landings = full.clone();
         landings.merge(received);
         assert_eq!(landings.0.len(), MAX_BUILDERS);

@@ -15,19 +15,19 @@ pub enum Severity {
     Fail,
 }
 
-/// Defines the `Diagnosis` enum from a table with one row per variant, so that no variant can lack a fix or be missing from
-/// [`Diagnosis::ALL`].
+/// Defines the `CheckCode` enum from a table with one row per variant, so that no variant can lack a fix or be missing from
+/// [`CheckCode::ALL`].
 macro_rules! diagnoses {
     ($($subject:literal { $($verdict:ident $name:ident: $cure:literal,)* })*) => {
         /// A problem, or an inconclusive result, that a check can report. The variant's name in snake case is its code in the
         /// JSON output.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
         #[serde(rename_all = "snake_case")]
-        pub enum Diagnosis {
+        pub enum CheckCode {
             $($(#[doc = concat!("Suggested fix: ", $cure, ".")] $name,)*)*
         }
 
-        impl Diagnosis {
+        impl CheckCode {
             pub const ALL: &[Self] = &[$($(Self::$name,)*)*];
 
             /// Returns this diagnosis's severity, the area that it concerns (such as `disk`), and the suggested fix.

@@ -12,12 +12,12 @@ const PIECES_PER_SECOND: u64 = 8;
 
 /// The schedule by which pieces are sent or requested.
 #[derive(Debug)]
-pub(crate) struct Pace {
+pub(crate) struct RateLimit {
     bytes_per_second: u64,
     previous_piece: Instant,
 }
 
-impl Pace {
+impl RateLimit {
     pub(crate) fn new(bytes_per_second: u64) -> Self {
         Self { bytes_per_second: bytes_per_second.max(1), previous_piece: Instant::now() }
     }

@@ -1,8 +1,8 @@
 use CommandPlace::{Folder, Replica};
-use MemberCondition::{CutOff, EmptyData, Failing, PortClosed, Running, Silent, Stopped, Waiting};
+use MemberCondition::{CutOff, DiskFull, EmptyData, Failing, PortClosed, Running, Silent, Starved, Stopped, Waiting};
 
 use super::*;
-use crate::view::sample::well;
+use crate::sample::well;
 
 const START: &str = "ollin cluster apply --start-stopped";
 const RECOVER: &str = "ollin cluster recover --from-survivor --replica 1";
@@ -36,6 +36,8 @@ fn each_condition_and_each_pair_has_its_cause_and_its_next_command() {
         ([Running, Running, Silent], OutageCause::Silent, None),
         ([Running, Running, CutOff], OutageCause::CutOff, None),
         ([Running, Running, Failing], OutageCause::Failing, Some("ollin cluster logs 3")),
+        ([Running, Running, DiskFull], OutageCause::DiskFull, None),
+        ([Running, Running, Starved], OutageCause::Starved, None),
         ([Running, Running, Waiting], OutageCause::Waiting, None),
         ([Running, Running, halted()], OutageCause::Halted, None),
         ([Running, Running, EmptyData], OutageCause::Halted, Some("ollin cluster heal 3")),
@@ -64,7 +66,7 @@ fn each_condition_and_each_pair_has_its_cause_and_its_next_command() {
 
 #[test]
 fn no_advice_gives_up_a_silent_member_skips_the_mount_or_confirms_a_loss() {
-    let all = [Running, Waiting, halted(), EmptyData, CutOff, PortClosed, Stopped, Failing, Silent];
+    let all = [Running, Waiting, halted(), EmptyData, CutOff, PortClosed, Stopped, Failing, DiskFull, Starved, Silent];
     for (size, place) in [(3, Folder), (3, Replica), (4, Folder)] {
         for number in 0..all.len().pow(size) {
             let conditions = Vec::from_iter((0..size).map(|digit| all[number / all.len().pow(digit) % all.len()].clone()));
@@ -119,6 +121,14 @@ fn the_log_of_a_halted_replica_is_never_given_up_for_a_new_cluster() {
 }
 
 #[test]
+fn only_a_replica_that_is_known_not_to_run_is_one_to_start() {
+    for (condition, is_stopped) in [(Silent, false), (Starved, false), (CutOff, false), (PortClosed, true), (Stopped, true)] {
+        let message = &outages_of(&[Running, Running, condition], Replica)[0].message;
+        assert_eq!(message.contains("start"), is_stopped, "{message}");
+    }
+}
+
+#[test]
 fn an_election_among_enough_voters_may_pass() {
     let outages = diagnose(&voters(&[Running, Running, Stopped]), Some(QuorumLoss::NoLeader), Replica);
     assert!(outages[0].may_pass() && outages[0].message.starts_with("no leader is known; replica 3 is stopped."), "{outages:?}");
@@ -129,10 +139,10 @@ fn a_status_shows_a_halted_member_with_its_reason_and_counts_it_as_down() {
     let mut status = well();
     status.members[2].reachable = Some(false);
     status.members[2].condition = Some(halted());
-    assert!(status.outages()[0].message.starts_with("replica 3 has halted (its store is older than it was)"));
-    assert_eq!(status.quorum_loss(), None);
+    assert!(Facts::of(&status).outages()[0].message.starts_with("replica 3 has halted (its store is older than it was)"));
+    assert_eq!(Facts::of(&status).quorum_loss(), None);
     status.members[1].condition = Some(EmptyData);
-    assert_eq!(status.outages()[0].cause, OutageCause::LogsLost);
+    assert_eq!(Facts::of(&status).outages()[0].cause, OutageCause::LogsLost);
 }
 
 #[test]

@@ -1,11 +1,12 @@
-//! Decides whether the cluster keeps signing while one replica is stopped. This module does no IO.
+//! Decides whether the cluster keeps signing while one replica is stopped.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use alloy_primitives::Address;
 use ollin_schema::view::{ClusterStatus, FitnessName, KeyRole, MemberStatus};
 
-use crate::health::ReplicaHealth;
+use crate::facts::Facts;
+use crate::replica_health::ReplicaHealth;
 
 /// The facts that decide whether a replica may stop. `ollin status --wait` takes them from one replica's status, and
 /// `ollin cluster apply` from all replicas.
@@ -20,7 +21,7 @@ pub struct StopRule {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum VoterState {
-    /// The voter does not answer, or has not been observed.
+    /// The voter takes no part, or has not been observed.
     Unknown,
     /// The voter is a witness replica that answers.
     Witness,
@@ -55,14 +56,15 @@ impl StopRule {
     /// Takes the facts from one status. That shows only the fitness of other replicas, so a degraded one counts as dependent on
     /// the rest.
     pub fn of(status: &ClusterStatus) -> Self {
-        let state = |member: &MemberStatus| match status.lowered_fitness(member) {
-            _ if status.silent_members().any(|silent| silent.raft_id == member.raft_id) => VoterState::Unknown,
+        let facts = Facts::of(status);
+        let state = |member: &MemberStatus| match facts.lowered_fitness(member) {
+            _ if !facts.takes_part(member) => VoterState::Unknown,
             _ if member.witness => VoterState::Witness,
             Some(fitness) if fitness.class == Some(FitnessName::Unable) => VoterState::Full(ReplicaHealth::Voting),
             Some(_) => VoterState::Full(ReplicaHealth::Serving),
             None => VoterState::Full(ReplicaHealth::Fit),
         };
-        let voters = status.members.iter().filter(|member| member.voter).map(|member| (member.id.get(), state(member)));
+        let voters = facts.voters().map(|member| (member.id.get(), state(member)));
         let differences = status.keys.iter().flat_map(|keys| &keys.differences);
         // A native leader pays with whichever publishers it has, and gets new ones only by a rolling restart.
         let needed = differences.filter(|key| key.role == KeyRole::Attester || status.official_nodes.is_some());
@@ -84,7 +86,13 @@ impl StopRule {
 
     /// Returns the reason why replica `id` must stay a member, or `None` if the others work as a cluster without it.
     pub fn removal_obstacle(&self, id: u64) -> Option<StopObstacle> {
-        self.obstacle_among(id, self.voters.len().saturating_sub(1))
+        // A voter that waits after a reboot takes no part, but its keys are needed again.
+        self.obstacle_among(id, self.voters.len().saturating_sub(1)).or(self.voters.get(&id).and(self.only_holder(id)))
+    }
+
+    fn only_holder(&self, id: u64) -> Option<StopObstacle> {
+        let &NeededKey { role, address, .. } = self.key_lost_without(id, &self.others(id, |_| true))?;
+        Some(StopObstacle::OnlyHolder { holder: id, role, address })
     }
 
     /// Returns the reason why a cluster of `voter_count` voters could not sign without replica `id`.
@@ -97,8 +105,8 @@ impl StopRule {
         if self.awaits_key_comparison && health >= ReplicaHealth::Serving {
             return Some(StopObstacle::KeysNotCompared);
         }
-        if let Some(&NeededKey { role, address, .. }) = self.key_lost_without(id, &self.others(id, |_| true)) {
-            return Some(StopObstacle::OnlyHolder { holder: id, role, address });
+        if let Some(obstacle) = self.only_holder(id) {
+            return Some(obstacle);
         }
         // A replica that cannot work may have a full or stalled disk, so the quorum must not come to depend on it.
         let reliable = health.clamp(ReplicaHealth::Voting, ReplicaHealth::Serving);
@@ -167,6 +175,11 @@ mod tests {
         assert_eq!(removable(&[Full(Fit), Full(Fit), Unknown]), [3], "one is down");
         assert_eq!(removable(&[Full(Fit), Full(Fit), Full(Voting)]), [3], "one cannot work");
         assert_eq!(removable(&[Full(Fit), Full(Fit), Full(Fit), Unknown]), [1, 2, 3, 4], "two of three are a quorum");
+
+        let key = NeededKey { role: KeyRole::Attester, address: Address::ZERO, held_by: [3].into() };
+        let voters = (1..).zip([Full(Fit), Full(Fit), Unknown]).collect();
+        let rule = StopRule { voters, keys: vec![key], awaits_key_comparison: false };
+        assert!(rule.removal_obstacle(3).is_some(), "it waits after a reboot, and only it has a key");
     }
 
     #[test]
