@@ -5,10 +5,10 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Component, Path};
 use std::process::{Command, Output};
 
-use ollin_client::ReplicaHealth;
 use ollin_folder::ClusterUse;
 use ollin_folder::source::sha256;
 use ollin_fuzz::Fuzz;
+use ollin_judgement::ReplicaHealth;
 
 use super::*;
 use crate::key_guard::KeysCleared;
@@ -44,7 +44,9 @@ fn run_script(folder: &Path, action: HostAction<'_>, input: &str, renames: usize
 }
 
 fn script_output(folder: &Path, action: HostAction<'_>, input: &str, renames: usize) -> Output {
-    let role = if matches!(action, HostAction::DeliverToReplica | HostAction::Restart { .. }) { "replica" } else { "node" };
+    let is_replica =
+        matches!(action, HostAction::DeliverToReplica | HostAction::Restart { .. }) || folder.join("cluster").exists();
+    let role = if is_replica { "replica" } else { "node" };
     let prelude = format!(
         r#"sync() {{ :; }}; docker() {{ :; }}; docker-compose() {{ :; }}; counter=$PWD/renames; : > "$counter"; PATH=$PWD/bin:$PATH
         mv() {{ echo >> "$counter"; [ "$(wc -l < "$counter")" -le {renames} ] || kill -KILL $$ $BASHPID; command mv "$@"; }}
@@ -189,7 +191,7 @@ fn a_link_in_a_replicas_keys_leads_to_no_removal_or_copy_of_another_file() {
 }
 
 #[test]
-fn a_restart_follows_a_linked_keystore_only_with_the_rights_of_the_replicas_user() {
+fn a_restart_and_a_fetch_follow_a_linked_keystore_only_with_the_rights_of_the_replicas_user() {
     let temporary = tempfile::tempdir().unwrap();
     let folder = temporary.path();
     for directory in ["keys", "cluster"] {
@@ -213,6 +215,9 @@ fn a_restart_follows_a_linked_keystore_only_with_the_rights_of_the_replicas_user
     let copy = |name| fs::read_to_string(folder.join(".ollin-replica/previous/files/keys").join(name)).ok();
     assert_eq!(["a.json", "b.json"].map(copy), [Some("own".to_owned()), None]);
     assert!(folder.join("keys/a.json").exists() && !folder.join(".ollin-replica/pending").exists());
+
+    let output = script_output(folder, HostAction::ReadKeys, "", 2);
+    assert!(!output.status.success() && String::from_utf8_lossy(&output.stderr).contains("b.json is a link"), "{output:?}");
 }
 
 #[test]
