@@ -35,7 +35,7 @@ pub(in crate::scenario) async fn run_scenario(site: &TestChain) -> Result<Scenar
 
     browser.open(&format!("{}/cluster", cluster.replica(1).public().url())).await?;
     let mut page = StatusPage { browser, outcome: ScenarioOutcome::new("nodes-page", &[]) };
-    page.check_shows("overview", &["can sign nowyes", "1 of 2 alive", "enter the metrics key"]).await?;
+    page.check_shows("overview", &["can sign nowyes", "more hosts may fail1", "1 of 2 alive", "enter the metrics key"]).await?;
     page.enter_key("wrong").await?;
     page.check_shows("overview", &["does not accept the key"]).await?;
     let text: String = page.browser.run("return document.body.innerText;").await?;
@@ -43,6 +43,7 @@ pub(in crate::scenario) async fn run_scenario(site: &TestChain) -> Result<Scenar
     page.outcome.check("names and coming duties need the key", is_hidden);
     page.enter_key(METRICS_KEY).await?;
     page.check_shows("nodes", &["node-1alive", "node-2silent"]).await?;
+    page.check_shows("members", &["fit127."]).await?;
     page.check_shows("next", &[&format!("{:#x}", validator.address)[..6], "slot "]).await?;
     page.check_shows("duties", &["1 done"]).await?;
     page.check_shows("advice", &["0.1 ether"]).await?;
