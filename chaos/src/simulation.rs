@@ -158,7 +158,7 @@ mod tests {
                 told.extend(senders.iter().filter(|(sent, _)| sent == attempt).map(|(_, sender)| (*sender, *host)));
             }
         }
-        let is_heard_by_all = |sender| (1..=3).all(|host| told.contains(&(HostId(sender), HostId(host))));
+        let is_heard_by_all = |sender| (1..=3).all(|host| host == sender || told.contains(&(HostId(sender), HostId(host))));
         assert!((1..=3).filter(|sender| is_heard_by_all(*sender)).count() >= 2, "{told:?}");
     }
 
