@@ -11,9 +11,7 @@ use ollin_consensus::{
     PublisherState, RecordedAttempt, SigningLog,
 };
 use ollin_guard::{Duty, DutyKind};
-use ollin_leader_policy::LandingReports;
 use ollin_protocol::units::{L1BlockNumber, Slot};
-use ollin_publisher::SentAttempt;
 use ollin_publisher::decide::{PublishAction, PublishFacts, decide};
 use ollin_publisher::fees::{AboveCap, FeeCaps, L1GasPrices, next_fees};
 use ollin_publisher::finality::{NonceObservation, NonceStatus, follow};
@@ -48,9 +46,6 @@ pub(super) struct SimulatedPublisher {
     sent_at: BTreeMap<(u64, u32), u64>,
     /// The attempt that this process has sent last, if the pool refused it for its kind.
     refused: Option<RecordedAttempt>,
-    landings: LandingReports,
-    /// The attempt whose hash this process has learnt last.
-    known: Option<RecordedAttempt>,
     unresolved: u32,
     polls: u64,
     /// The slot up to which the signing log has dropped its payloads at this process's last request.
@@ -76,26 +71,12 @@ enum SimulatedPublishError {
 
 impl SimulatedPublisher {
     pub(super) fn new(site: Arc<ProcessContext>, log: SigningLog) -> Self {
-        Self {
-            site,
-            log,
-            sent_at: BTreeMap::new(),
-            refused: None,
-            landings: LandingReports::default(),
-            known: None,
-            unresolved: 0,
-            polls: 0,
-            dropped: None,
-            raised: None,
-        }
+        Self { site, log, sent_at: BTreeMap::new(), refused: None, unresolved: 0, polls: 0, dropped: None, raised: None }
     }
 
     pub(super) async fn run(mut self) {
-        let (landings, log) = (self.landings.clone(), self.log.clone());
-        drop(world().spawn(async move { landings.exchange(&log).await }));
         loop {
             pause(POLL_INTERVAL).await;
-            self.record_known_hash();
             if self.log.role().borrow().active_term().is_none() {
                 continue;
             }
@@ -105,16 +86,6 @@ impl SimulatedPublisher {
             if self.polls.is_multiple_of(POLLS_PER_SETTLE) {
                 drop(self.settle().await);
             }
-        }
-    }
-
-    /// Records that the replicas' reports have told this one the hash of the newest attempt, which the status would show.
-    fn record_known_hash(&mut self) {
-        let Some(attempt) = self.log.publisher_state(PUBLISHER).open.last().copied() else { return };
-        if self.landings.transaction_hash(&attempt) == Some(transaction_hash(&attempt))
-            && self.known.replace(attempt) != Some(attempt)
-        {
-            self.site.record(SimulationEvent::KnowsTransaction { host: self.site.host, attempt });
         }
     }
 
@@ -204,8 +175,6 @@ impl SimulatedPublisher {
         }
         self.sent_at.insert((attempt.request.nonce, attempt.number), timestamp(head.at));
         self.refused = self.site.l1.holds_other_kind(&attempt).then_some(attempt);
-        let sent = SentAttempt { nonce: attempt.request.nonce, number: attempt.number, hash: transaction_hash(&attempt) };
-        self.landings.record().send_modify(|record| record.accounts.entry(PUBLISHER).or_default().last_sent = Some(sent));
         self.site.record(SimulationEvent::Sent { host: self.site.host, attempt });
         let l1 = self.site.l1.clone();
         let way = Duration::from_micros(world.below(u64::try_from(l1.max_submission_delay().as_micros()).unwrap_or(u64::MAX)));
