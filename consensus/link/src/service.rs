@@ -14,7 +14,7 @@ use crate::member::{Member, MemberKind};
 use crate::message::Message;
 use crate::service_id::ServiceId;
 
-/// One crate's protocol between replicas, which that crate declares as a constant.
+/// A protocol between replicas, with the types of its request and its response. Its crate declares it as a constant.
 pub struct Service<Request, Response> {
     pub id: ServiceId,
     messages: PhantomData<fn(Request) -> Response>,

@@ -10,7 +10,7 @@ use crate::facts::Facts;
 /// The reason why a cluster does not sign once all of its attesters are released.
 pub const NO_ATTESTER: &str = "the cluster has no attester that may sign";
 
-/// One thing that needs attention.
+/// A fault of the cluster or of this replica that needs the operator's attention.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problem {
     pub kind: ProblemKind,
