@@ -66,8 +66,7 @@ fn a_slow_spell_of_all_hosts_does_not_keep_a_leader_that_half_fails_afterwards()
             SimulatedFault::SlowDisk { host: HostId(host), sync: Duration::from_millis(2_500), down: Duration::from_secs(8) },
         )
     };
-    // A known fault: if only small messages leave the leader, the signing pauses for 10.2 s here, which is longer than promised.
-    for (direction, drops) in FILTERS.into_iter().filter(|(_, drops)| !matches!(drops, DroppedTraffic::LargerThan(220))) {
+    for (direction, drops) in FILTERS {
         let mut faults = Vec::from([1, 2, 3].map(spell));
         faults.push((faulty.since - Duration::from_secs(2), SimulatedFault::Transfer { to: HostId(1) }));
         faults.push((
