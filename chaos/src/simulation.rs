@@ -145,6 +145,24 @@ mod tests {
     }
 
     #[test]
+    fn every_replica_learns_the_hashes_of_the_transactions_that_the_first_leader_and_its_successor_send() {
+        let faults = vec![(Duration::from_secs(2), SimulatedFault::Kill { host: HostId(1), down: Duration::from_secs(1) })];
+        let run =
+            run_plan(0, &SimulationPlan { faults, ..SimulationPlan::generate(0, SimulationOptions::default()).without_faults() });
+        assert_eq!(run.findings, []);
+        let (mut senders, mut told) = (Vec::new(), std::collections::BTreeSet::new());
+        for TimedEvent { event, .. } in &run.story.events {
+            if let SimulationEvent::Sent { host, attempt } = event {
+                senders.push((*attempt, *host));
+            } else if let SimulationEvent::KnowsTransaction { host, attempt } = event {
+                told.extend(senders.iter().filter(|(sent, _)| sent == attempt).map(|(_, sender)| (*sender, *host)));
+            }
+        }
+        let is_heard_by_all = |sender| (1..=3).all(|host| host == sender || told.contains(&(HostId(sender), HostId(host))));
+        assert!((1..=3).filter(|sender| is_heard_by_all(*sender)).count() >= 2, "{told:?}");
+    }
+
+    #[test]
     fn old_duties_are_pruned_after_the_whole_cluster_is_suspended_for_80_slots() {
         let faults = vec![(Duration::from_millis(3200), SimulatedFault::Standstill { slots: 80 })];
         let run =

@@ -11,7 +11,9 @@ use ollin_consensus::{
     PublisherState, RecordedAttempt, SigningLog,
 };
 use ollin_guard::{Duty, DutyKind};
+use ollin_leader_policy::LandingReports;
 use ollin_protocol::units::{L1BlockNumber, Slot};
+use ollin_publisher::SentAttempt;
 use ollin_publisher::decide::{PublishAction, PublishFacts, decide};
 use ollin_publisher::fees::{AboveCap, FeeCaps, L1GasPrices, next_fees};
 use ollin_publisher::finality::{NonceObservation, NonceStatus, follow};
@@ -46,6 +48,9 @@ pub(super) struct SimulatedPublisher {
     sent_at: BTreeMap<(u64, u32), u64>,
     /// The attempt that this process has sent last, if the pool refused it for its kind.
     refused: Option<RecordedAttempt>,
+    landings: LandingReports,
+    /// The attempt whose hash this process has learnt last.
+    known: Option<RecordedAttempt>,
     unresolved: u32,
     polls: u64,
     /// The slot up to which the signing log has dropped its payloads at this process's last request.
@@ -71,12 +76,26 @@ enum SimulatedPublishError {
 
 impl SimulatedPublisher {
     pub(super) fn new(site: Arc<ProcessContext>, log: SigningLog) -> Self {
-        Self { site, log, sent_at: BTreeMap::new(), refused: None, unresolved: 0, polls: 0, dropped: None, raised: None }
+        Self {
+            site,
+            log,
+            sent_at: BTreeMap::new(),
+            refused: None,
+            landings: LandingReports::default(),
+            known: None,
+            unresolved: 0,
+            polls: 0,
+            dropped: None,
+            raised: None,
+        }
     }
 
     pub(super) async fn run(mut self) {
+        let (landings, log) = (self.landings.clone(), self.log.clone());
+        drop(world().spawn(async move { landings.exchange(&log).await }));
         loop {
             pause(POLL_INTERVAL).await;
+            self.record_known_hash();
             if self.log.role().borrow().active_term().is_none() {
                 continue;
             }
@@ -86,6 +105,16 @@ impl SimulatedPublisher {
             if self.polls.is_multiple_of(POLLS_PER_SETTLE) {
                 drop(self.settle().await);
             }
+        }
+    }
+
+    /// Records that the replicas' reports have told this one the hash of the newest attempt, which the status would show.
+    fn record_known_hash(&mut self) {
+        let Some(attempt) = self.log.publisher_state(PUBLISHER).open.last().copied() else { return };
+        if self.landings.transaction_hash(&attempt) == Some(transaction_hash(&attempt))
+            && self.known.replace(attempt) != Some(attempt)
+        {
+            self.site.record(SimulationEvent::KnowsTransaction { host: self.site.host, attempt });
         }
     }
 
@@ -131,12 +160,12 @@ impl SimulatedPublisher {
                     AttemptContent::PlainCancellation
                 };
                 let grant = self.record(slot, content, state.next_nonce.unwrap_or(count), &state).await?;
-                self.send(head, grant);
+                self.send(head, slot, grant);
                 Ok(())
             }
             (PublishAction::Send, Some(newest)) => {
                 let grant = self.log.reissue_attempt(PUBLISHER, newest.request.nonce, newest.number).await?;
-                self.send(head, grant);
+                self.send(head, slot, grant);
                 Ok(())
             }
         }
@@ -166,15 +195,17 @@ impl SimulatedPublisher {
     }
 
     /// Sends a recorded attempt to L1. It arrives after a random delay, so attempts may arrive in any order.
-    fn send(&mut self, head: SimulatedL1Head, grant: AttemptGrant) {
+    fn send(&mut self, head: SimulatedL1Head, slot: Slot, grant: AttemptGrant) {
         let attempt = *grant.attempt();
         let world = world();
-        // The process may have been paused since the attempt was recorded. Never send a transaction for a slot that has ended.
-        if timestamp(self.site.clock.now(&world)) >= schedule().slot_end(attempt.request.slot) {
+        // The process may have been paused since it decided to send. A cancellation may be of an earlier slot than the bundle.
+        if timestamp(self.site.clock.now(&world)) >= schedule().slot_end(slot) {
             return;
         }
         self.sent_at.insert((attempt.request.nonce, attempt.number), timestamp(head.at));
         self.refused = self.site.l1.holds_other_kind(&attempt).then_some(attempt);
+        let sent = SentAttempt { nonce: attempt.request.nonce, number: attempt.number, hash: transaction_hash(&attempt) };
+        self.landings.record().send_modify(|record| record.accounts.entry(PUBLISHER).or_default().last_sent = Some(sent));
         self.site.record(SimulationEvent::Sent { host: self.site.host, attempt });
         let l1 = self.site.l1.clone();
         let way = Duration::from_micros(world.below(u64::try_from(l1.max_submission_delay().as_micros()).unwrap_or(u64::MAX)));

@@ -152,6 +152,11 @@ pub enum SimulationEvent {
         host: HostId,
         can_sign: BTreeSet<ReplicaId>,
     },
+    /// This host has learnt the hash of a transaction that some replica has sent.
+    KnowsTransaction {
+        host: HostId,
+        attempt: RecordedAttempt,
+    },
     /// A replica's verified time began or ceased to be more than a slot behind the true time.
     TimeLags {
         host: HostId,
@@ -398,6 +403,7 @@ impl fmt::Display for SimulationEvent {
             Self::SuspectsNetwork { host, replicas } => write!(f, "{host}: suspects the network of {replicas:?}"),
             Self::StopsProposals { host, keys, provisional } => write!(f, "{host}: stops {keys:?}, {provisional} provisionally"),
             Self::HearsOpinions { host, can_sign } => write!(f, "{host}: hears from {can_sign:?} that the cluster can sign"),
+            Self::KnowsTransaction { host, attempt } => write!(f, "{host}: knows the hash of {}", AttemptSummary(attempt)),
             Self::TimeLags { host, lags } => write!(f, "{host}: its time {}", if *lags { "lags" } else { "is right or unknown" }),
             Self::CommandSubmitted { host, command, time, limit } => {
                 write!(f, "{host}: submits {command:?} at {time:?} with slot {limit}")
