@@ -5,7 +5,7 @@ use std::time::Duration;
 use alloy::primitives::Address;
 use anyhow::{Context, Result, ensure};
 use futures::future::join_all;
-use ollin_schema::view::{ClusterStatus, DutyState, FitnessName};
+use ollin_schema::view::{ClusterStatus, DutyState, FitnessClass};
 use serde_json::Value;
 
 use super::TestCluster;
@@ -95,12 +95,12 @@ impl TestCluster {
 
     /// Waits until the statuses of replica `id` and of the leader both show that the replica may lead. Returns the leader's id.
     pub async fn wait_until_able_to_lead(&self, id: u64) -> Result<u64> {
-        self.wait_for_fitness(id, FitnessName::Degraded).await
+        self.wait_for_fitness(id, FitnessClass::Degraded).await
     }
 
     /// Waits until the statuses of replica `id` and of the leader both rate the replica as `least` or better, or until it leads.
     /// Returns the leader's id.
-    pub async fn wait_for_fitness(&self, id: u64, least: FitnessName) -> Result<u64> {
+    pub async fn wait_for_fitness(&self, id: u64, least: FitnessClass) -> Result<u64> {
         let shows_class = async |at: u64| {
             let reports = self.replica(at).status().await?.leadership.replicas;
             let report = reports.into_iter().find(|report| report.id.get() == id)?;
@@ -121,7 +121,7 @@ impl TestCluster {
         until_ok("a rating of all replicas as fit", async || {
             let leader = self.active_except(None).await.context("no replica leads")?;
             let reports = self.replica(leader).status().await.context("the leader has no status")?.leadership.replicas;
-            let is_fit = |id| reports.iter().any(|report| report.id.get() == id && report.class == Some(FitnessName::Fit));
+            let is_fit = |id| reports.iter().any(|report| report.id.get() == id && report.class == Some(FitnessClass::Fit));
             ensure!(self.ids().into_iter().all(is_fit), "replica {leader} reports {}", serde_json::to_string(&reports)?);
             Ok(())
         })

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use nix::sys::signal::Signal;
-use ollin_schema::view::{ClusterStatus, DutyState, FitnessName};
+use ollin_schema::view::{ClusterStatus, DutyState, FitnessClass};
 use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
@@ -219,7 +219,7 @@ impl DrillContext<'_> {
     /// Transfers leadership to replica `id` once it is fit, and waits until it is the active leader.
     pub(super) async fn make_leader(&self, id: u64) -> Result<()> {
         // A degraded replica would accept leadership, but might pass it on to a fit replica at once.
-        self.world.wait_for_fitness(id, FitnessName::Fit).await?;
+        self.world.wait_for_fitness(id, FitnessClass::Fit).await?;
         self.run_command(&["transfer", "--to", &id.to_string()]).await?;
         self.world.wait_until_leading(id).await
     }

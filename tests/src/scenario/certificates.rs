@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use anyhow::Result;
 use nix::sys::signal::Signal;
-use ollin_schema::view::FitnessName;
+use ollin_schema::view::FitnessClass;
 
 use super::SETTLE_TIMEOUT;
 use super::failover::check_no_slot_lost;
@@ -81,7 +81,7 @@ async fn renew(world: &mut World, id: u64) -> Result<()> {
 async fn wait_until_fit(world: &World, id: u64) -> Result<()> {
     let is_fit = || async {
         let replicas = world.find_replica(id)?.status().await?.leadership.replicas;
-        replicas.iter().any(|replica| replica.id.get() == id && replica.class == Some(FitnessName::Fit)).then_some(())
+        replicas.iter().any(|replica| replica.id.get() == id && replica.class == Some(FitnessClass::Fit)).then_some(())
     };
     Ok(until(format!("replica {id} to be fit"), SETTLE_TIMEOUT, is_fit).await?)
 }

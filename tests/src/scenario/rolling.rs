@@ -4,7 +4,7 @@ mod leader_change;
 mod round_trip;
 
 use anyhow::{Context, Result};
-use ollin_schema::view::ProtectionName;
+use ollin_schema::view::Protection;
 
 use self::leader_change::LeaderChange;
 pub(super) use self::round_trip::run_round_trip;
@@ -91,7 +91,7 @@ async fn protected_slot(world: &World, leader: u64) -> Result<u64> {
     let now = world.clock().slot_now();
     let look = || async {
         let released = status(world, leader).await.ok()?.released.into_iter();
-        let protected = released.filter(|row| row.protection == Some(ProtectionName::Ready) && row.landed_l1_block.is_some());
+        let protected = released.filter(|row| row.protection == Some(Protection::Ready) && row.landed_l1_block.is_some());
         protected.map(|row| row.slot.get()).find(|slot| *slot > now)
     };
     Ok(until("a protected slot on L1", world.clock().slots(8), look).await?)

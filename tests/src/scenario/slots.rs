@@ -6,7 +6,7 @@ use anyhow::{Context, Result};
 use ollin_chaos::Emitted;
 use ollin_guard::DutyKind;
 use ollin_protocol::attestations::required_signatures;
-use ollin_schema::view::ProtectionName;
+use ollin_schema::view::Protection;
 
 use super::metrics::series;
 use super::silent_signer;
@@ -38,8 +38,8 @@ pub(super) async fn run_scenario(world: &mut World, count: u64) -> Result<Scenar
 async fn check_rehearsals(world: &mut World, outcome: &mut ScenarioOutcome) -> Result<()> {
     let leader = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
     let status = world.replica(leader).status().await.context("the leader's status")?;
-    let begun: Vec<ProtectionName> = status.released.iter().filter_map(|slot| slot.protection).collect();
-    let ready = begun.iter().filter(|protection| **protection == ProtectionName::Ready).count();
+    let begun: Vec<Protection> = status.released.iter().filter_map(|slot| slot.protection).collect();
+    let ready = begun.iter().filter(|protection| **protection == Protection::Ready).count();
     outcome.figure("slots begun with another replica ready", format!("{ready}/{}", begun.len()));
     outcome.check("another replica is ready before a checkpoint is claimed", ready > 0);
     let metrics = world.replica(leader).public().text("/metrics").await?;

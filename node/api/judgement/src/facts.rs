@@ -2,7 +2,7 @@
 
 use ollin_protocol::units::ReplicaId;
 use ollin_schema::view::{
-    ClusterPhase, ClusterStatus, DutyState, FitnessName, MemberCondition, MemberStatus, ReplicaFitness, RoleName, StatusWarning,
+    ClusterPhase, ClusterStatus, DutyState, FitnessClass, MemberCondition, MemberStatus, ReplicaFitness, RoleName, StatusWarning,
     WarningCode,
 };
 
@@ -120,7 +120,7 @@ impl<'a> Facts<'a> {
     /// Returns the fitness of each full member that takes part, but could not perform a slot's duties.
     pub(crate) fn unable_members(self) -> impl Iterator<Item = &'a ReplicaFitness> {
         let lowered = self.status.members.iter().filter_map(move |member| self.lowered_fitness(member));
-        lowered.filter(|fitness| fitness.class == Some(FitnessName::Unable))
+        lowered.filter(|fitness| fitness.class == Some(FitnessClass::Unable))
     }
 
     /// Returns a member's state in one word, with the reason unless the member is well.

@@ -1,6 +1,6 @@
 //! Decides from one replica's status whether the cluster would keep signing if another host were stopped.
 
-use ollin_schema::view::FitnessName;
+use ollin_schema::view::FitnessClass;
 use ollin_text::comma_separated;
 
 use crate::facts::Facts;
@@ -49,7 +49,7 @@ impl Facts<'_> {
         } else if let Some(Shortcoming::Fault(fault)) = standard.shortcoming(self.status, []) {
             Some(format!("this replica is not fit to lead: {fault}"))
         } else {
-            let has_too_few = !may_lead && others.filter(|other| other.class > Some(FitnessName::Unable)).count() < 2;
+            let has_too_few = !may_lead && others.filter(|other| other.class > Some(FitnessClass::Unable)).count() < 2;
             has_too_few.then(|| "fewer than two replicas are able to lead".to_owned())
         }
     }
@@ -121,7 +121,7 @@ mod tests {
         assert!(verdict(&status).starts_with("replica 3 cannot work, so you may stop only its host"));
         status.leadership.replicas[1] = with_full_disk(2);
         assert!(verdict(&status).starts_with("replicas 2, 3 cannot work"));
-        status.leadership.replicas.iter_mut().for_each(|fitness| fitness.class = Some(FitnessName::Degraded));
+        status.leadership.replicas.iter_mut().for_each(|fitness| fitness.class = Some(FitnessClass::Degraded));
         assert_eq!(verdict(&status), "you may stop any one host but that of replica 1, because no other replica works as well");
         status.members.truncate(1);
         assert!(verdict(&status).contains("signs nothing"));
@@ -157,7 +157,7 @@ mod tests {
         assert!(obstacle_after(|status| status.members[0].voter = false).unwrap().contains("two voters"));
         for is_witness in [false, true] {
             let obstacle = obstacle_after(|status| {
-                status.leadership.replicas[0].class = Some(FitnessName::Unable);
+                status.leadership.replicas[0].class = Some(FitnessClass::Unable);
                 status.members[0].witness = is_witness;
             });
             assert_eq!(obstacle.is_none(), is_witness);

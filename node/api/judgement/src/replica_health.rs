@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use ollin_schema::release::is_earlier;
-use ollin_schema::view::{ClusterStatus, FitnessName, RestartEffect, StatusWarning, WarningCode};
+use ollin_schema::view::{ClusterStatus, FitnessClass, RestartEffect, StatusWarning, WarningCode};
 use serde::{Deserialize, Serialize};
 
 use crate::facts::Facts;
@@ -59,7 +59,7 @@ impl ReplicaHealth {
             () if facts.own_member().is_none() => (Self::Idle, "it is not a member yet".to_owned()),
             () if let Some(loss) = facts.quorum_loss() => (Self::Idle, loss.to_string()),
             () if let Some(fault) = wrong_mode(status) => (Self::Voting, fault.to_owned()),
-            () if class <= Some(FitnessName::Unable) => (Self::Voting, unfit()),
+            () if class <= Some(FitnessClass::Unable) => (Self::Voting, unfit()),
             () if status.replica.signs_only && !facts.serves_nodes() => {
                 (Self::Voting, format!("its ports for official nodes are closed: {}", closed_because.unwrap_or("none is set")))
             }
@@ -67,7 +67,7 @@ impl ReplicaHealth {
             () if !status.l1.endpoints.iter().any(|endpoint| endpoint.healthy) => {
                 (Self::Serving, "no L1 endpoint works".to_owned())
             }
-            () if class != Some(FitnessName::Fit) => (Self::Working, unfit()),
+            () if class != Some(FitnessClass::Fit) => (Self::Working, unfit()),
             () => (Self::Fit, "it names no fault".to_owned()),
         }
     }

@@ -4,7 +4,7 @@ use alloy_primitives::Address;
 use ollin_protocol::units::ReplicaId;
 
 use ollin_schema::view::{
-    ClusterPhase, ClusterStatus, DutyState, FitnessName, L1Endpoint, MemberStatus, ReplicaFitness, RoleName, SigningAbility,
+    ClusterPhase, ClusterStatus, DutyState, FitnessClass, L1Endpoint, MemberStatus, ReplicaFitness, RoleName, SigningAbility,
 };
 
 use crate::Judgement;
@@ -34,7 +34,7 @@ pub fn well() -> ClusterStatus {
     (status.replica.id, status.replica.raft_id) = (ReplicaId::new(1), 1);
     (status.replica.role, status.replica.duty_state) = (RoleName::Leader, DutyState::Active);
     status.l1.endpoints.push(L1Endpoint { url: None, healthy: true, head: None, error: None });
-    let fit = |id| ReplicaFitness { class: Some(FitnessName::Fit), reasons: Vec::new(), ..with_full_disk(id) };
+    let fit = |id| ReplicaFitness { class: Some(FitnessClass::Fit), reasons: Vec::new(), ..with_full_disk(id) };
     status.leadership.replicas = (1..=3).map(fit).collect();
     judged(status)
 }
@@ -48,5 +48,5 @@ pub fn judged(mut status: ClusterStatus) -> ClusterStatus {
 /// Returns the fitness of a replica whose disk is full.
 pub fn with_full_disk(id: u64) -> ReplicaFitness {
     let reasons = vec!["its disk has 0 MiB left".to_owned()];
-    ReplicaFitness { id: ReplicaId::new(id), class: Some(FitnessName::Unable), reasons, age_ms: Some(0), round_trip_us: None }
+    ReplicaFitness { id: ReplicaId::new(id), class: Some(FitnessClass::Unable), reasons, age_ms: Some(0), round_trip_us: None }
 }

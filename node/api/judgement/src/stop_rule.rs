@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use alloy_primitives::Address;
-use ollin_schema::view::{ClusterStatus, FitnessName, KeyRole, MemberStatus};
+use ollin_schema::view::{ClusterStatus, FitnessClass, KeyRole, MemberStatus};
 
 use crate::facts::Facts;
 use crate::replica_health::ReplicaHealth;
@@ -60,7 +60,7 @@ impl StopRule {
         let state = |member: &MemberStatus| match facts.lowered_fitness(member) {
             _ if !facts.takes_part(member) => VoterState::Unknown,
             _ if member.witness => VoterState::Witness,
-            Some(fitness) if fitness.class == Some(FitnessName::Unable) => VoterState::Full(ReplicaHealth::Voting),
+            Some(fitness) if fitness.class == Some(FitnessClass::Unable) => VoterState::Full(ReplicaHealth::Voting),
             Some(_) => VoterState::Full(ReplicaHealth::Serving),
             None => VoterState::Full(ReplicaHealth::Fit),
         };

@@ -33,7 +33,7 @@ use ollin_leader_policy::ChainHandles;
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::{Epoch, Slot};
 use ollin_publisher::PublishReport;
-use ollin_schema::view::{FitnessName, LeadershipSection, MissReason, MissedDuties, MissedDuty};
+use ollin_schema::view::{FitnessClass, LeadershipSection, MissReason, MissedDuties, MissedDuty};
 use ollin_sequencer::SlotReport;
 use ollin_validator::UnattestedSlot;
 use tokio::sync::{mpsc, watch};
@@ -206,7 +206,7 @@ impl MissedDutyRecorder {
     fn unfit(&self) -> Option<String> {
         let section = self.sources.leadership.borrow();
         let own = section.replicas.iter().find(|replica| replica.id == self.sources.log.replica())?;
-        (own.class == Some(FitnessName::Unable)).then(|| own.reasons.join("; "))
+        (own.class == Some(FitnessClass::Unable)).then(|| own.reasons.join("; "))
     }
 
     /// Evaluates the next slot, once it is over and L1 has been read past its end. A slot far in the past is evaluated together

@@ -10,10 +10,10 @@ mod network;
 #[cfg(test)]
 mod tests;
 
-use std::fmt;
 use std::time::Duration;
 
 use ollin_consensus::SupportedRules;
+pub use ollin_schema::view::FitnessClass;
 use serde::{Deserialize, Serialize};
 
 pub use debounce::{DebounceDelays, DebouncedClass};
@@ -116,31 +116,6 @@ pub enum LeaveIntent {
     /// An operator has drained the replica, so it should not lead.
     Draining,
     Stopping,
-}
-
-/// A rating of how well a replica could lead. The variants are ordered from worst to best.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum FitnessClass {
-    /// The replica could not perform a slot's duties.
-    Unable,
-    /// The replica could lead, but an operator has drained it.
-    Draining,
-    /// The replica can lead, but has a problem that makes it a worse choice.
-    Degraded,
-    /// The replica has no known problem.
-    Fit,
-}
-
-impl fmt::Display for FitnessClass {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Unable => "unable",
-            Self::Draining => "draining",
-            Self::Degraded => "degraded",
-            Self::Fit => "fit",
-        })
-    }
 }
 
 /// A problem that lowers a replica's fitness to lead.

@@ -12,7 +12,7 @@ use ollin_consensus::{HandOverError, HandedOver, RaftTimers, SigningLog};
 use ollin_link::Inbox;
 use ollin_protocol::units::{L1BlockNumber, ReplicaId};
 use ollin_schema::RefusalCode;
-use ollin_schema::view::{FitnessName, LeadershipSection, ReplicaFitness};
+use ollin_schema::view::{LeadershipSection, ReplicaFitness};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
@@ -336,7 +336,7 @@ impl LeaderPolicy {
     fn section(&self, classes: &ClusterFitness, decision: Option<HandOverDecision>) -> LeadershipSection {
         let own = ReplicaFitness {
             id: self.parts.log.replica(),
-            class: Some(fitness_name(classes.own.0)),
+            class: Some(classes.own.0),
             reasons: reasons(&classes.own.1),
             age_ms: Some(0),
             round_trip_us: None,
@@ -347,9 +347,9 @@ impl LeaderPolicy {
             let age_ms = peer.report.as_ref().map(|(_, age)| millis(*age));
             // An old report would be rated by how far L1 has moved on since, which is not that member's fault.
             let (class, reasons) = if age_ms >= Some(member_timeout_ms) {
-                (Some(FitnessName::Unable), vec!["it does not answer".to_owned()])
+                (Some(FitnessClass::Unable), vec!["it does not answer".to_owned()])
             } else {
-                (assessment.as_ref().map(|_| fitness_name(*class)), assessment.as_ref().map(reasons).unwrap_or_default())
+                (assessment.as_ref().map(|_| *class), assessment.as_ref().map(reasons).unwrap_or_default())
             };
             let round_trip_us = peer.round_trip.map(|trip| u64::try_from(trip.as_micros()).unwrap_or(u64::MAX));
             ReplicaFitness { id: peer.id, class, reasons, age_ms, round_trip_us }
@@ -372,14 +372,5 @@ impl LeaderPolicy {
             replicas: std::iter::once(own).chain(others).collect(),
             timers,
         }
-    }
-}
-
-fn fitness_name(class: FitnessClass) -> FitnessName {
-    match class {
-        FitnessClass::Unable => FitnessName::Unable,
-        FitnessClass::Draining => FitnessName::Draining,
-        FitnessClass::Degraded => FitnessName::Degraded,
-        FitnessClass::Fit => FitnessName::Fit,
     }
 }

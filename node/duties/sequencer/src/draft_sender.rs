@@ -20,6 +20,7 @@ use ollin_protocol::chain::MAX_BLOCKS_PER_CHECKPOINT;
 use ollin_protocol::field::Fr;
 use ollin_protocol::payload::{CheckpointPayload, DutyPayload};
 use ollin_protocol::units::{ReplicaId, Slot};
+use ollin_schema::view::Protection;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
@@ -52,15 +53,6 @@ pub(crate) enum NotReady {
     /// The follower executed the draft with its own view of L1, and the result did not match.
     #[error("it would give the slot up: {reason}")]
     GivesUp { reason: String },
-}
-
-/// The failover protection of a slot, which depends on whether another replica executed each draft before it was claimed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Protection {
-    /// Every draft was reproduced by another replica before its claim.
-    Ready,
-    /// The slot had at least one draft that no other replica reproduced in time.
-    Unprotected,
 }
 
 /// The reason why one replica did not confirm a draft.

@@ -28,7 +28,7 @@ mod sequencer;
 mod signing;
 
 pub use draft_executor::DraftExecutor;
-pub use draft_sender::{DraftInbox, DraftSender, Protection};
+pub use draft_sender::{DraftInbox, DraftSender};
 pub use outcome::SlotOutcome;
 pub use report::{MissCause, SlotReport};
 pub use sequencer::{ProposerConfig, Sequencer};

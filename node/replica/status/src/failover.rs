@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use ollin_leader_policy::fitness::NetworkView;
-use ollin_schema::view::{ClusterPhase, ClusterStatus, FitnessName, ReplicaFitness, StatusWarning, WarningCode};
+use ollin_schema::view::{ClusterPhase, ClusterStatus, FitnessClass, ReplicaFitness, StatusWarning, WarningCode};
 
 /// The time for which a problem must last before the status warns of it. Both problems occur briefly while replicas start.
 /// The pace stretches it.
@@ -63,7 +63,7 @@ fn no_successor(status: &ClusterStatus) -> Option<String> {
     };
     // A replica keeps its class for some seconds after its problems have ended, so its current reasons are required too.
     let describe_if_unable = |report: &ReplicaFitness| {
-        let reason = report.reasons.first().filter(|_| report.class == Some(FitnessName::Unable))?;
+        let reason = report.reasons.first().filter(|_| report.class == Some(FitnessClass::Unable))?;
         Some(format!("replica {}: {reason}", report.id))
     };
     let unable: Vec<_> = status.leadership.replicas.iter().filter(is_candidate).map(describe_if_unable).collect::<Option<_>>()?;
@@ -82,7 +82,7 @@ mod tests {
         let mut status = well();
         for index in indexes {
             let report = &mut status.leadership.replicas[*index];
-            (report.class, report.reasons) = (Some(FitnessName::Unable), vec!["its archiver is stuck".to_owned()]);
+            (report.class, report.reasons) = (Some(FitnessClass::Unable), vec!["its archiver is stuck".to_owned()]);
         }
         status
     }

@@ -57,10 +57,10 @@ use ollin_protocol::units::{L1BlockNumber, ReplicaId, Slot};
 use ollin_rollup_connector::CanonicalRollup;
 use ollin_schema::view::{
     ClusterPhase, ClusterStatus, DutyName, DutyState, FrozenAttester, L1Endpoint, L1Section, L2Tips, LeadershipSection,
-    LogPosition, MemberStatus, P2pSection, ProtectionName, RECENT_SLOTS, ReleasedSlot, ReplicaSection, RoleName, RollupSummary,
-    RulesSection, SlotDuties, StatusWarning, WarningCode,
+    LogPosition, MemberStatus, P2pSection, RECENT_SLOTS, ReleasedSlot, ReplicaSection, RoleName, RollupSummary, RulesSection,
+    SlotDuties, StatusWarning, WarningCode,
 };
-use ollin_sequencer::{DraftSender, Protection};
+use ollin_sequencer::DraftSender;
 use ollin_tcp::NameCache;
 use ollin_votes::Votes;
 use tokio::sync::watch;
@@ -515,12 +515,7 @@ impl StatusFeed {
             kinds: kinds.clone(),
             landed_l1_block: self.landed.get(slot).copied(),
             led_by: self.leadership.of_slot(*slot),
-            protection: self
-                .sources
-                .draft_sender
-                .as_ref()
-                .and_then(|draft_sender| draft_sender.protection(*slot))
-                .map(protection_name),
+            protection: self.sources.draft_sender.as_ref().and_then(|sender| sender.protection(*slot)),
         };
         self.released.iter().map(row).collect()
     }
@@ -603,13 +598,6 @@ fn members(view: &ClusterView, timeout: Duration) -> Vec<MemberStatus> {
         ..MemberStatus::default()
     };
     view.members.iter().map(member).collect()
-}
-
-fn protection_name(protection: Protection) -> ProtectionName {
-    match protection {
-        Protection::Ready => ProtectionName::Ready,
-        Protection::Unprotected => ProtectionName::Unprotected,
-    }
 }
 
 fn now_ms() -> u64 {

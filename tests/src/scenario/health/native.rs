@@ -3,7 +3,7 @@
 use std::slice;
 
 use anyhow::{Context, Result};
-use ollin_schema::view::{FitnessName, MissReason};
+use ollin_schema::view::{FitnessClass, MissReason};
 use ollin_test_servers::TcpProxy;
 use serde_json::{Value, json};
 
@@ -101,7 +101,7 @@ async fn refuse_to_sign(world: &mut World, signer: &TestRemoteSigner, outcome: &
     check_page(world, follower.public().url(), outcome).await?;
     for replica in world.replicas() {
         let own = replica.status().await.and_then(|status| status.leadership.replicas.first()?.class);
-        let is_unchanged = own == Some(FitnessName::Fit) && replica.public().text("/status").await.is_ok();
+        let is_unchanged = own == Some(FitnessClass::Fit) && replica.public().text("/status").await.is_ok();
         outcome.check(format!("replica {} is still fit, and passes GET /status", replica.id()), is_unchanged);
     }
 

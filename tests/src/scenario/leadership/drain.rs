@@ -1,7 +1,7 @@
 //! Tests `ollin cluster drain`: drains one replica, then all three, and then undoes the drains.
 
 use anyhow::Result;
-use ollin_schema::view::{DutyState, FitnessName};
+use ollin_schema::view::{DutyState, FitnessClass};
 use serde_json::Value;
 
 use super::{becomes, cluster, others, status};
@@ -18,7 +18,7 @@ pub(in crate::scenario) async fn run_scenario(world: &mut World) -> Result<Scena
     // Wait until all replicas are fit, because a replica that has just started does not count as fit yet.
     let fit = || async {
         let replicas = status(world, leader).await.ok()?.leadership.replicas;
-        replicas.iter().all(|one| one.class == Some(FitnessName::Fit)).then_some(())
+        replicas.iter().all(|one| one.class == Some(FitnessClass::Fit)).then_some(())
     };
     until("three replicas that are fit to lead", SETTLE_TIMEOUT, fit).await?;
     // Drain the leader through a follower's admin port, naming the leader with `--replica`.

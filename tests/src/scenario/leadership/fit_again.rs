@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use ollin_schema::view::{DutyState, FitnessName, ReplicaFitness};
+use ollin_schema::view::{DutyState, FitnessClass, ReplicaFitness};
 
 use super::{becomes, cluster, others, status};
 use crate::clock::now_ms;
@@ -63,7 +63,7 @@ async fn check_hands_over(world: &World, outcome: &mut ScenarioOutcome, id: u64,
     let (took, clock) = (started.elapsed(), world.clock());
     // Find the first slot whose building had not started when leadership moved.
     let slot = (clock.slot_now()..).find(|slot| clock.build_start_ms(*slot) > now_ms()).context("slots without end")?;
-    let unable = |one: &ReplicaFitness| one.class == Some(FitnessName::Unable);
+    let unable = |one: &ReplicaFitness| one.class == Some(FitnessClass::Unable);
     let why = fitness(world, next, id, unable).await?.reasons.join("; ");
     let named = match diagnosis {
         FitnessFault::Clock => "its clock is",
@@ -86,7 +86,7 @@ async fn check_hands_over(world: &World, outcome: &mut ScenarioOutcome, id: u64,
 async fn may_lead(world: &World, outcome: &mut ScenarioOutcome, at: u64, id: u64) -> Result<()> {
     // The leader may still show the fitness from before the replica's last restart, so the replica's own status counts too.
     world.wait_until_able_to_lead(id).await?;
-    fitness(world, at, id, |one| one.class == Some(FitnessName::Fit)).await?;
+    fitness(world, at, id, |one| one.class == Some(FitnessClass::Fit)).await?;
     let (exit, said) = cluster(world, at, &["transfer", "--to", &id.to_string()]).await?;
     outcome.check(
         format!("replica {id} is fit and may lead: {said}"),

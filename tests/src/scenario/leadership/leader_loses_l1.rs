@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use ollin_schema::view::FitnessName;
+use ollin_schema::view::FitnessClass;
 use ollin_test_servers::TcpProxy;
 
 use super::status;
@@ -42,7 +42,7 @@ pub(in crate::scenario) async fn run_scenario(world: &mut World) -> Result<Scena
     outcome.figure("from the cut to another leader", format!("{:.1?}", started.elapsed()));
     let unable = || async {
         let replicas = status(world, next).await.ok()?.leadership.replicas;
-        replicas.into_iter().find(|one| one.id.get() == leader && one.class == Some(FitnessName::Unable))
+        replicas.into_iter().find(|one| one.id.get() == leader && one.class == Some(FitnessClass::Unable))
     };
     let seen = until("the unfit replica in the new leader's status", SETTLE_TIMEOUT, unable).await?;
     outcome.check(

@@ -2,7 +2,7 @@
 //! either follower would hand leadership straight back.
 
 use anyhow::Result;
-use ollin_schema::view::FitnessName;
+use ollin_schema::view::FitnessClass;
 
 use super::{cluster, others, status};
 use crate::report::ScenarioOutcome;
@@ -16,7 +16,7 @@ pub(super) async fn check_refusals(world: &mut World, outcome: &mut ScenarioOutc
     world.restart_with(&followers, &[("ETHEREUM_HOSTS", "http://127.0.0.1:1")]).await?;
     let both_unable = || async {
         let shown = status(world, leader).await.ok()?;
-        let unable = shown.leadership.replicas.iter().filter(|replica| replica.class == Some(FitnessName::Unable)).count();
+        let unable = shown.leadership.replicas.iter().filter(|replica| replica.class == Some(FitnessClass::Unable)).count();
         (unable == 2 && shown.leader.is_some_and(|id| id.get() == leader)).then_some(shown.term)
     };
     let term = until("a leader with two unable followers", SETTLE_TIMEOUT, both_unable).await?;

@@ -5,7 +5,7 @@ use anyhow::{Context, Result};
 use futures::future::try_join_all;
 use ollin_protocol::field::Fr;
 use ollin_protocol::tx::{CONTRACT_CLASS_REGISTRY, ContractClassLogFields, ContractClassLogHash, Padded};
-use ollin_schema::view::FitnessName;
+use ollin_schema::view::FitnessClass;
 use serde_json::{Value, json};
 
 use super::context::PeerScenario;
@@ -70,7 +70,7 @@ async fn leader_without_peers(stage: &mut PeerScenario<'_>) -> Result<()> {
         let look = || async {
             let status = replica.status().await?;
             let own = status.leadership.replicas.iter().find(|own| own.id.get() == leader)?;
-            (own.class == Some(FitnessName::Degraded)
+            (own.class == Some(FitnessClass::Degraded)
                 && status.warnings.iter().any(|warning| warning.code.as_str() == "no_peers"))
             .then_some(())
         };

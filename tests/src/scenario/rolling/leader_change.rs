@@ -5,7 +5,7 @@
 //! attempted several times.
 
 use anyhow::{Result, bail};
-use ollin_schema::view::FitnessName;
+use ollin_schema::view::FitnessClass;
 
 use super::transfer;
 use crate::scenario::SETTLE_TIMEOUT;
@@ -74,8 +74,8 @@ impl LeaderChange {
             let poll = || async {
                 let replicas = status(world, observer).await.ok()?.leadership.replicas;
                 let class = |id| replicas.iter().find(|replica| replica.id.get() == id)?.class;
-                let can_lead = matches!(class(self.to)?, FitnessName::Fit | FitnessName::Degraded);
-                (can_lead && class(self.voter)? == FitnessName::Draining).then_some(())
+                let can_lead = matches!(class(self.to)?, FitnessClass::Fit | FitnessClass::Degraded);
+                (can_lead && class(self.voter)? == FitnessClass::Draining).then_some(())
             };
             until(format!("replica {observer} to prefer replica {} as the leader", self.to), SETTLE_TIMEOUT, poll).await?;
         }

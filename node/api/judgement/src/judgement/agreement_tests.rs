@@ -5,7 +5,7 @@ use ollin_schema::view::WarningCode::{
     BusyHost, ClockSkew, Dns, Drained, Frozen, KeyRemoved, L1Endpoint, L1Missing, PortsClosed, Recovering, Signer, SignerSearch,
 };
 use ollin_schema::view::{
-    AttestersWithoutNode, ClusterPhase, DutyState, FitnessName, MemberCondition, OfficialNodesSection, OutageCause,
+    AttestersWithoutNode, ClusterPhase, DutyState, FitnessClass, MemberCondition, OfficialNodesSection, OutageCause,
     ReplicaFitness, RoleName, StatusWarning, WarningCode,
 };
 use proptest::prelude::*;
@@ -74,8 +74,8 @@ fn add_member(status: &mut ClusterStatus, id: u64, oddity: Option<Oddity>) {
         Some(Oddity::Stopped) => member.condition = Some(MemberCondition::PortClosed),
         Some(Oddity::Halted) => member.condition = Some(MemberCondition::EmptyData),
         Some(Oddity::Waiting) => member.condition = Some(MemberCondition::Waiting),
-        Some(Oddity::Unable) => (fitness.class, fitness.reasons) = (Some(FitnessName::Unable), vec!["full".to_owned()]),
-        Some(Oddity::Degraded) => (fitness.class, fitness.reasons) = (Some(FitnessName::Degraded), vec!["slow".to_owned()]),
+        Some(Oddity::Unable) => (fitness.class, fitness.reasons) = (Some(FitnessClass::Unable), vec!["full".to_owned()]),
+        Some(Oddity::Degraded) => (fitness.class, fitness.reasons) = (Some(FitnessClass::Degraded), vec!["slow".to_owned()]),
         Some(Oddity::Witness) => member.witness = true,
         Some(Oddity::Learner) => member.voter = false,
         Some(Oddity::Silent) | None => {}

@@ -3,7 +3,7 @@ use std::assert_matches;
 use ollin_protocol::units::ReplicaId;
 
 use ollin_schema::view::{
-    ClusterPhase, DutyState, FitnessName, MEMBER_TIMEOUT_MS, ReplicaFitness, RoleName, StatusWarning, WarningCode,
+    ClusterPhase, DutyState, FitnessClass, MEMBER_TIMEOUT_MS, ReplicaFitness, RoleName, StatusWarning, WarningCode,
 };
 
 use super::*;
@@ -48,7 +48,7 @@ fn a_follower_derives_cluster_health_from_the_age_and_class_of_fitness_reports()
     assert_eq!(health_of(&status).reasons, [SILENT]);
     status.leadership.replicas[2] = report(3, Some(0));
     (status.leadership.replicas[0].class, status.leadership.replicas[0].reasons) =
-        (Some(FitnessName::Unable), vec!["the archiver is behind".to_owned()]);
+        (Some(FitnessClass::Unable), vec!["the archiver is behind".to_owned()]);
     assert_eq!(
         health_of(&status).reasons,
         ["the leader cannot work a slot: the archiver is behind. Run `ollin doctor` on its host"]

@@ -315,13 +315,13 @@ pub struct ReleasedSlot {
     /// An indication of whether another replica had rehearsed the slot's checkpoint, so that it could finish the slot after a
     /// failover. It is `null` unless this replica started building the slot and has not restarted since.
     #[serde(default)]
-    pub protection: Option<ProtectionName>,
+    pub protection: Option<Protection>,
 }
 
 /// An indication of whether another replica could have finished a slot at the time its checkpoint was claimed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum ProtectionName {
+pub enum Protection {
     /// Another replica had already executed the checkpoint when it was claimed, and could have finished the slot after a
     /// failover.
     Ready,

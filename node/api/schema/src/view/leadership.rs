@@ -22,7 +22,7 @@ pub struct LeadershipSection {
 pub struct ReplicaFitness {
     pub id: ReplicaId,
     /// The replica's fitness class, or `null` before its first report.
-    pub class: Option<FitnessName>,
+    pub class: Option<FitnessClass>,
     /// The problems that lower the replica's fitness, most serious first. The list is empty if the replica is fit.
     pub reasons: Vec<String>,
     /// The age of the replica's latest fitness report, in milliseconds.
@@ -32,9 +32,10 @@ pub struct ReplicaFitness {
 }
 
 /// A class of fitness to lead. The variants are ordered from worst to best.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, derive_more::Display)]
 #[serde(rename_all = "snake_case")]
-pub enum FitnessName {
+#[display(rename_all = "snake_case")]
+pub enum FitnessClass {
     /// The replica could not perform a slot's duties.
     Unable,
     /// The replica could lead, but an operator has drained it so that another replica leads.
@@ -43,16 +44,4 @@ pub enum FitnessName {
     Degraded,
     /// The replica has no known problem.
     Fit,
-}
-
-impl FitnessName {
-    /// Returns the class's lower-case name, as used in JSON.
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Unable => "unable",
-            Self::Draining => "draining",
-            Self::Degraded => "degraded",
-            Self::Fit => "fit",
-        }
-    }
 }

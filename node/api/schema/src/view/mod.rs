@@ -33,7 +33,7 @@ pub use admin_config::AdminConfig;
 pub use attester_list::{AttesterList, AttesterRow, AttesterStake, AttesterStateName, CommitteeSeat, DutyTotals};
 pub use catch_up::{CatchUpSection, CatchUpStep};
 pub use cluster_status::{
-    ClusterStatus, DutyState, FrozenAttester, L1Endpoint, L1Section, LeaderChange, LogPosition, MemberStatus, ProtectionName,
+    ClusterStatus, DutyState, FrozenAttester, L1Endpoint, L1Section, LeaderChange, LogPosition, MemberStatus, Protection,
     PublisherBalance, RECENT_SLOTS, ReleasedSlot, ReplicaSection, RoleName, RulesSection, SigningAbility, StatusWarning,
 };
 pub use condition::MemberCondition;
@@ -44,7 +44,7 @@ pub use duties::{
 pub use health::{ClusterHealth, HealthVerdict};
 pub use keys::{KeyDifference, KeyRole, KeysSection};
 pub use l2_tips::{BlockRef, CheckpointRef, CheckpointTip, L2Tips};
-pub use leadership::{FitnessName, LeadershipSection, ReplicaFitness};
+pub use leadership::{FitnessClass, LeadershipSection, ReplicaFitness};
 pub use next_duties::{ComingDuty, EpochDuties, NextDuties, RollupDuties, SlotDuties};
 pub use node_description::{L1ContractAddresses, NodeInfo, ProtocolContractAddresses, VersionHeaders};
 pub use official_nodes::{AttestersWithoutNode, KnownNode, OfficialNode, OfficialNodesSection, OfficialRefusal, StandbyNode};

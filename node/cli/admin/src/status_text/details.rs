@@ -2,7 +2,7 @@
 
 use ollin_judgement::{Judgement, ProblemKind};
 use ollin_schema::view::{
-    AttestationTally, ClusterStatus, DutyState, L2Tips, OfficialNodesSection, P2pSection, ProtectionName, ReleasedSlot, RoleName,
+    AttestationTally, ClusterStatus, DutyState, L2Tips, OfficialNodesSection, P2pSection, Protection, ReleasedSlot, RoleName,
     RollupSummary, SlashingSection, SlashingStage, SlashingState, SlashingTarget, TransactionsSection,
 };
 use ollin_stake::display::date;
@@ -220,8 +220,8 @@ fn released_row(released: &ReleasedSlot) -> Vec<String> {
     let leaders: Vec<_> = released.led_by.iter().map(ToString::to_string).collect();
     let landed = number(released.landed_l1_block.map(|block| block.get()));
     let protection = match released.protection {
-        Some(ProtectionName::Ready) => "ready",
-        Some(ProtectionName::Unprotected) => "NONE",
+        Some(Protection::Ready) => "ready",
+        Some(Protection::Unprotected) => "NONE",
         None => "-",
     };
     vec![released.slot.to_string(), landed, leaders.join(", then "), protection.to_owned(), kinds.join(", ")]

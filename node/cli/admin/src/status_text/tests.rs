@@ -2,7 +2,7 @@ use alloy_primitives::Address;
 use ollin_judgement::sample::{judged, member, well, with_full_disk};
 use ollin_protocol::units::{L1BlockNumber, ReplicaId, Slot};
 use ollin_schema::view::{
-    AttestationTally, ClusterHealth, ClusterPhase, MemberStatus, OfficialNode, P2pSection, ProtectionName, PublisherBalance,
+    AttestationTally, ClusterHealth, ClusterPhase, MemberStatus, OfficialNode, P2pSection, Protection, PublisherBalance,
     ReleasedSlot, ReplicaFitness, SlotDuties, StatusWarning, WarningCode,
 };
 
@@ -22,7 +22,7 @@ fn status() -> ClusterStatus {
             kinds: vec![DutyName::BlockProposal, DutyName::AttestationsAndSigners],
             landed_l1_block: Some(L1BlockNumber::new(100)),
             led_by: vec![ReplicaId::new(1), ReplicaId::new(2)],
-            protection: Some(if slot < 11 { ProtectionName::Ready } else { ProtectionName::Unprotected }),
+            protection: Some(if slot < 11 { Protection::Ready } else { Protection::Unprotected }),
         })
         .collect();
     let (from, to) = (ReplicaId::new(1), ReplicaId::new(2));

@@ -1,5 +1,5 @@
 use ollin_judgement::sample::well;
-use ollin_schema::view::{FitnessName, OutageCause, ReplicaFitness, RoleName, StatusWarning};
+use ollin_schema::view::{FitnessClass, OutageCause, ReplicaFitness, RoleName, StatusWarning};
 use serde_json::json;
 
 use super::*;
@@ -13,7 +13,7 @@ fn running(id: u64, silent: &[u64]) -> ReplicaSighting {
     status.log.last = Some(9);
     status.leader = status.leader.filter(|_| silent.len() < 2);
     status.members.iter_mut().for_each(|member| member.reachable = Some(!silent.contains(&member.raft_id)));
-    let class = Some(FitnessName::Fit);
+    let class = Some(FitnessClass::Fit);
     status.leadership.replicas =
         vec![ReplicaFitness { id: status.replica.id, class, reasons: Vec::new(), age_ms: Some(0), round_trip_us: None }];
     ReplicaSighting { is_running: true, has_data: true, is_disk_full: false, status: Some(status) }

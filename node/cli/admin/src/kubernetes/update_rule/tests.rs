@@ -4,7 +4,7 @@ use UpdateStep::{Done, Replace, Wait};
 use alloy_primitives::Address;
 use ollin_judgement::sample::well;
 use ollin_protocol::units::ReplicaId;
-use ollin_schema::view::{FitnessName, KeyDifference, KeyRole, KeysSection, OfficialNodesSection, ReplicaFitness};
+use ollin_schema::view::{FitnessClass, KeyDifference, KeyRole, KeysSection, OfficialNodesSection, ReplicaFitness};
 
 use super::*;
 
@@ -22,7 +22,7 @@ fn outdated_pods() -> Pods {
             reaching_logins: ["node-1", "node-2"].map(str::to_owned).into(),
             ..OfficialNodesSection::default()
         });
-        let class = Some(FitnessName::Fit);
+        let class = Some(FitnessClass::Fit);
         status.leadership.replicas =
             vec![ReplicaFitness { id: ReplicaId::new(id), class, reasons: Vec::new(), age_ms: Some(0), round_trip_us: None }];
         let ports = PORTS_FOR_NODES.map(str::to_owned).into();
