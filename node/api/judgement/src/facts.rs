@@ -2,8 +2,8 @@
 
 use ollin_protocol::units::ReplicaId;
 use ollin_schema::view::{
-    ClusterPhase, ClusterStatus, DutyState, FitnessClass, MemberCondition, MemberStatus, ReplicaFitness, RoleName, StatusWarning,
-    WarningCode,
+    ClusterPhase, ClusterStatus, DutyState, FitnessClass, MemberCondition, MemberStatus, Outage, OutageCause, ReplicaFitness,
+    RoleName, StatusWarning, WarningCode,
 };
 
 /// A status, with the answers that follow from it.
@@ -123,21 +123,25 @@ impl<'a> Facts<'a> {
         lowered.filter(|fitness| fitness.class == Some(FitnessClass::Unable))
     }
 
-    /// Returns a member's state in one word, with the reason unless the member is well.
+    /// Returns a member's state in one word, with the reason unless the member is well. `outages` may know why a member is silent.
     #[expect(clippy::wildcard_enum_match_arm, reason = "the diagnosis tells the causes of a silence apart")]
-    pub fn state_of(self, member: &MemberStatus) -> (&'static str, String) {
-        let (state, reason) = match self.condition_of(member) {
-            MemberCondition::Halted { reason } => return ("halted", reason),
+    pub fn state_of(self, member: &MemberStatus, outages: &[Outage]) -> (String, String) {
+        let is_down_by = |cause| outages.iter().any(|outage| outage.cause == cause && outage.replicas.contains(&member.id));
+        let condition = self.condition_of(member);
+        let (state, reason) = match &condition {
+            MemberCondition::Halted { reason } => ("halted", reason.as_str()),
             MemberCondition::EmptyData => ("halted", "its data directory has no signing log"),
             MemberCondition::Waiting => ("waiting", "it waits for the other voters after a reboot"),
             MemberCondition::Running if member.witness => ("witness", ""),
             MemberCondition::Running => match self.lowered_fitness(member) {
-                Some(ReplicaFitness { class: Some(class), reasons, .. }) => return (class.as_str(), reasons.join("; ")),
+                Some(ReplicaFitness { class: Some(class), reasons, .. }) => return (class.to_string(), reasons.join("; ")),
                 _ => ("fit", ""),
             },
+            _ if is_down_by(OutageCause::DiskFull) => ("down", "its disk is full"),
+            _ if is_down_by(OutageCause::Starved) => ("down", "it runs, but waits for the processor"),
             _ => ("down", "it does not answer"),
         };
-        (state, reason.to_owned())
+        (state.to_owned(), reason.to_owned())
     }
 
     /// Returns the reason why the cluster has no quorum, or `None` if the quorum is not known to be lost.

@@ -52,11 +52,11 @@ impl Judgement {
     /// Sets all fields of `status` that follow from the others.
     pub fn write_to(self, status: &mut ClusterStatus) {
         let facts = Facts::of(status);
-        let states = Vec::from_iter(status.members.iter().map(|member| facts.state_of(member)));
+        let states = Vec::from_iter(status.members.iter().map(|member| facts.state_of(member, &self.outages)));
         let health = self.health();
         status.spare_hosts = facts.spare_hosts().map(|spare| if health.verdict == HealthVerdict::NoQuorum { 0 } else { spare });
-        for (member, (state, reason)) in status.members.iter_mut().zip(states) {
-            (member.state, member.reason) = (state.to_owned(), reason);
+        for (member, state) in status.members.iter_mut().zip(states) {
+            (member.state, member.reason) = state;
         }
         let codes = status.warnings.iter().chain(&status.advice).map(|warning| &warning.code);
         status.remedies = codes.filter_map(|code| Some((code.to_string(), code.remedy()?))).collect();

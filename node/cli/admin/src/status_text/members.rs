@@ -37,9 +37,9 @@ fn row(member: &MemberStatus, status: &ClusterStatus) -> Vec<String> {
         (true, false) => "follower",
         (false, false) => "learner",
     };
-    let (state, reason) = Facts::of(status).state_of(member);
-    let is_out = ["down", "halted", "waiting"].contains(&state);
-    let state = if is_out && state != "waiting" { state.to_uppercase() } else { state.to_owned() };
+    let (state, reason) = Facts::of(status).state_of(member, &status.diagnosis);
+    let is_out = ["down", "halted", "waiting"].contains(&state.as_str());
+    let state = if is_out && state != "waiting" { state.to_uppercase() } else { state };
     let release = member.version.as_deref().filter(|_| !is_out).unwrap_or("-");
     let host = member.address.as_deref().and_then(|address| address.rsplit_once(':')).map_or("", |(host, _)| host);
     [&id, role, &state, release, host, &reason].map(str::to_owned).into()

@@ -2,8 +2,8 @@ use alloy_primitives::Address;
 use ollin_judgement::sample::{judged, member, well, with_full_disk};
 use ollin_protocol::units::{L1BlockNumber, ReplicaId, Slot};
 use ollin_schema::view::{
-    AttestationTally, ClusterHealth, ClusterPhase, MemberStatus, OfficialNode, P2pSection, Protection, PublisherBalance,
-    ReleasedSlot, ReplicaFitness, SlotDuties, StatusWarning, WarningCode,
+    AttestationTally, ClusterHealth, ClusterPhase, MemberStatus, OfficialNode, OutageCause, P2pSection, Protection,
+    PublisherBalance, ReleasedSlot, ReplicaFitness, SlotDuties, StatusWarning, WarningCode,
 };
 
 use super::*;
@@ -28,6 +28,18 @@ fn status() -> ClusterStatus {
     let (from, to) = (ReplicaId::new(1), ReplicaId::new(2));
     status.last_failover = Some(LeaderChange { from, to, term: 6, at_ms: 45_296_000, gap_ms: 512 });
     judged(ClusterStatus { signing: well().signing, ..status })
+}
+
+#[test]
+fn the_table_of_members_says_why_one_is_silent_if_the_diagnosis_knows() {
+    for (cause, reason) in
+        [(OutageCause::DiskFull, "its disk is full"), (OutageCause::Starved, "it runs, but waits for the processor")]
+    {
+        let mut status = status();
+        status.diagnosis.iter_mut().for_each(|outage| outage.cause = cause);
+        let text = render(&status, Verbosity::Short, ColourMode::Plain);
+        assert!(text.lines().any(|line| line.starts_with("  13 ") && line.ends_with(reason)), "{text}");
+    }
 }
 
 #[test]
