@@ -154,13 +154,19 @@ pub struct StatusFeed {
     l2_tips: watch::Sender<L2Tips>,
     cluster: watch::Sender<ClusterStatus>,
     ready: watch::Sender<bool>,
-    balances: watch::Sender<balances::Balances>,
+    found: Findings,
     landed: BTreeMap<Slot, L1BlockNumber>,
     released: BTreeMap<Slot, Vec<DutyName>>,
     leadership: LeaderHistory,
     stragglers: Stragglers,
     failover: FailoverWarnings,
     dns: dns::DnsWarning,
+}
+
+/// The latest results of the loops that run beside the gathering.
+#[derive(Clone, Default)]
+struct Findings {
+    balances: watch::Sender<balances::Balances>,
     listed: watch::Sender<Option<ClusterFile>>,
     committee_warning: watch::Sender<Option<StatusWarning>>,
     slashing: watch::Sender<slashing::SlashingReports>,
@@ -194,32 +200,22 @@ impl StatusFeed {
             l2_tips,
             cluster,
             ready,
-            balances: watch::Sender::default(),
+            found: Findings { held_keys: watch::Sender::new(held_keys), ..Findings::default() },
             landed: BTreeMap::new(),
             released: BTreeMap::new(),
             leadership: LeaderHistory::default(),
             stragglers: Stragglers::default(),
             failover: FailoverWarnings::default(),
             dns: dns::DnsWarning::default(),
-            listed: watch::Sender::default(),
-            committee_warning: watch::Sender::default(),
-            slashing: watch::Sender::default(),
-            forecasts: watch::Sender::default(),
-            stake: watch::Sender::default(),
-            wrong_coinbases: watch::Sender::default(),
-            keys: watch::Sender::default(),
-            held_keys: watch::Sender::new(held_keys),
-            own_opinion: watch::Sender::default(),
-            other_opinions: watch::Sender::default(),
         };
         feed.gather();
         let attesters = AttesterFeeds {
             log: feed.sources.log.clone(),
             status: cluster_view.clone(),
             counts: feed.sources.by_attester.clone(),
-            stakes: feed.stake.subscribe(),
-            keys: feed.keys.subscribe(),
-            held_keys: feed.held_keys.subscribe(),
+            stakes: feed.found.stake.subscribe(),
+            keys: feed.found.keys.subscribe(),
+            held_keys: feed.found.held_keys.subscribe(),
             other_signers: feed.sources.other_signers.clone(),
             keystore: gauges.keystore.clone(),
         };
@@ -231,37 +227,23 @@ impl StatusFeed {
 
     /// Gathers the status periodically until `shutdown`.
     pub async fn run(self, shutdown: CancellationToken) {
-        let balances = balances::watch_native(self.sources.chain.clone(), self.sources.log.clone(), self.balances.clone());
-        let listed = members::read_cluster_file(self.sources.cluster_file.clone(), self.listed.clone());
-        let StatusSources { chain, log, wants_p2p, .. } = &self.sources;
-        let committee = committee::watch(chain.clone(), log.clone(), *wants_p2p, self.committee_warning.clone());
-        let slashing = slashing::watch(chain.clone(), log.clone(), self.slashing.clone());
-        let forecasts = next_duties::watch(chain.clone(), self.forecasts.clone());
+        let (chain, log, found) = (self.sources.chain.clone(), self.sources.log.clone(), self.found.clone());
+        let keystore = chain.as_ref().map(|chain| chain.keystore.clone());
         let of_nodes = chain.clone().filter(|_| self.sources.has_signer_port);
-        let official_balances = balances::watch_official(of_nodes, log.clone(), self.balances.clone());
-        let stake = stake::watch(chain.clone(), log.clone(), self.stake.clone());
-        let rewards = rewards::watch(chain.clone(), log.clone(), self.wrong_coinbases.clone());
-        let keys = key_exchange::run(log.clone(), chain.as_ref().map(|chain| chain.keystore.clone()), self.keys.clone());
-        let held_keys = held_keys::watch(
-            (log.clone(), chain.clone()),
-            self.keys.subscribe(),
-            self.sources.held_keys_file(),
-            self.held_keys.clone(),
-        );
-        let opinions = exchange_opinions(log.clone(), START_GRACE, self.own_opinion.subscribe(), self.other_opinions.clone());
+        let (keys, held_keys_file) = (found.keys.subscribe(), self.sources.held_keys_file());
         // Run the loops concurrently, so that an unresponsive L1 does not delay the status.
         tokio::select! {
-            () = balances => {}
-            () = official_balances => {}
-            () = listed => {}
-            () = committee => {}
-            () = slashing => {}
-            () = forecasts => {}
-            () = stake => {}
-            () = rewards => {}
-            () = keys => {}
-            () = held_keys => {}
-            () = opinions => {}
+            () = balances::watch_native(chain.clone(), log.clone(), found.balances.clone()) => {}
+            () = balances::watch_official(of_nodes, log.clone(), found.balances) => {}
+            () = members::read_cluster_file(self.sources.cluster_file.clone(), found.listed) => {}
+            () = committee::watch(chain.clone(), log.clone(), self.sources.wants_p2p, found.committee_warning) => {}
+            () = slashing::watch(chain.clone(), log.clone(), found.slashing) => {}
+            () = next_duties::watch(chain.clone(), found.forecasts) => {}
+            () = stake::watch(chain.clone(), log.clone(), found.stake) => {}
+            () = rewards::watch(chain.clone(), log.clone(), found.wrong_coinbases) => {}
+            () = key_exchange::run(log.clone(), keystore, found.keys) => {}
+            () = held_keys::watch((log.clone(), chain), keys, held_keys_file, found.held_keys) => {}
+            () = exchange_opinions(log, START_GRACE, found.own_opinion.subscribe(), found.other_opinions) => {}
             () = self.gather_until(shutdown) => {}
         }
     }
@@ -301,7 +283,7 @@ impl StatusFeed {
         }
         let slowness = self.sources.log.leadership().slowness();
         let mut status = self.status(&view, role, archiver, &slowness);
-        self.balances.borrow().add_to(&mut status);
+        self.found.balances.borrow().add_to(&mut status);
         catch_up::add_to(&mut status, archiver, &self.sources.archive_copy.borrow());
         status.warnings.extend(self.sources.streak.borrow().and_then(|streak| streak.warning()));
         let failover = self.failover.poll(&status, self.sources.reports.is_unreached(), Instant::now());
@@ -309,12 +291,12 @@ impl StatusFeed {
         let others = Vec::from_iter(view.members.iter().filter(|member| member.id != view.replica));
         status.warnings.extend(self.dns.poll(NameCache::system(), &others, Instant::now()));
         status.warnings.extend(failover::path_warning(&self.sources.reports.network()));
-        members::add_warnings(&mut status, &view, &mut self.stragglers, self.listed.borrow().as_ref());
+        members::add_warnings(&mut status, &view, &mut self.stragglers, self.found.listed.borrow().as_ref());
         status.warnings.extend(rollup::warning(&self.sources, &self.cluster.borrow().warnings));
-        status.warnings.extend(self.committee_warning.borrow().clone());
-        status
-            .warnings
-            .extend(self.slashing.borrow().values().flat_map(|report| &report.warnings).map(|(_, warning)| warning.clone()));
+        status.warnings.extend(self.found.committee_warning.borrow().clone());
+        for report in self.found.slashing.borrow().values() {
+            status.warnings.extend(report.warnings.iter().map(|(_, warning)| warning.clone()));
+        }
         status.warnings.extend(self.sources.peering.iter().flat_map(|peering| peering.warnings(&view)));
         status.warnings.extend(self.sources.votes.iter().flat_map(|votes| votes.warnings()));
         status.warnings.extend(releases::warnings(&view));
@@ -329,10 +311,10 @@ impl StatusFeed {
         if let Some(activity) = self.sources.activity.as_ref().map(PortActivity::snapshot) {
             status.warnings.extend(official::login_warnings(&activity));
             official::add_login_mismatches(&mut status, &activity);
-            nodes::add_to(&mut status, &activity, &self.stake.borrow());
+            nodes::add_to(&mut status, &activity, &self.found.stake.borrow());
         }
         status.warnings.extend(keys::warnings(&self.sources));
-        self.keys.borrow().add_to(&mut status, Instant::now());
+        self.found.keys.borrow().add_to(&mut status, Instant::now());
         status.warnings.extend(certificates::warnings(&self.sources.certificates));
         status.warnings.extend(self.sources.chain.iter().flat_map(clock::warnings));
         status.advice.extend(self.sources.chain.iter().filter_map(|chain| certificates::signer_advice(&chain.keystore)));
@@ -344,18 +326,18 @@ impl StatusFeed {
         }
         busy_host::replace_warnings(&mut status, &slowness);
         let keyless = self.keyless_attesters(&status);
-        let lost_keys = keyless.intersection(&self.held_keys.borrow().attesters).copied().collect();
+        let lost_keys = keyless.intersection(&self.found.held_keys.borrow().attesters).copied().collect();
         let facts = ReplicaFacts {
             retired_founders: view.retired_founders,
             has_just_started: self.started.elapsed() < self.sources.log.pace().stretch(START_GRACE),
             waits_after_boot: self.sources.log.remaining_wait_after_boot().is_some(),
             keyless,
             lost_keys,
-            others: self.other_opinions.borrow().clone(),
+            others: self.found.other_opinions.borrow().clone(),
         };
         // The record of the nodes may be as old as this replica's last run.
         status.warnings.retain(|warning| !facts.has_just_started || warning.code != WarningCode::NodeSilent);
-        self.own_opinion.send_replace(ollin_judgement::conclude(&mut status, facts));
+        self.found.own_opinion.send_replace(ollin_judgement::conclude(&mut status, facts));
         let is_read = archiver.is_none_or(|archiver| archiver.fault.is_none() && archiver.synced_at.is_some());
         let ready = view.phase == SetupPhase::Open && view.halted.is_none() && is_read && !Facts::of(&status).has_stale_chain();
         metrics::gauge!("ollin_role_active").set(if role.active_term().is_some() { 1.0 } else { 0.0 });
@@ -368,7 +350,7 @@ impl StatusFeed {
     /// Returns the attesters in use with whose keys no replica is known to sign.
     fn keyless_attesters(&self, status: &ClusterStatus) -> BTreeSet<Address> {
         // Both lists are sorted, so one pass compares them.
-        let listed = self.keys.borrow().listed();
+        let listed = self.found.keys.borrow().listed();
         let mut listed = listed.iter().peekable();
         let mut is_listed = |attester: &Address| {
             while listed.next_if(|other| *other < attester).is_some() {}
@@ -415,7 +397,7 @@ impl StatusFeed {
         let leads = view.leader == Some(view.replica);
         let StatusSources { chain, log, .. } = &self.sources;
         let next_duties =
-            chain.as_ref().map(|chain| next_duties::section(chain, log, &self.forecasts.borrow())).unwrap_or_default();
+            chain.as_ref().map(|chain| next_duties::section(chain, log, &self.found.forecasts.borrow())).unwrap_or_default();
         let rollups = rollup::summaries(&self.sources);
         let last_duties = self.sources.last_duties.borrow().iter().map(|duties| with_time(*duties, &rollups)).collect();
         ClusterStatus {
@@ -465,13 +447,13 @@ impl StatusFeed {
             official_nodes: official::section(&self.sources.log, self.sources.chain.as_ref(), self.sources.activity.as_ref()),
             search_progress: self.sources.chain.as_ref().map(|chain| chain.signers.progress()).unwrap_or_default(),
             votes: self.sources.votes.as_ref().map(Votes::status),
-            slashing: self.slashing.borrow().values().map(|report| report.section.clone()).collect(),
-            wrong_coinbases: self.wrong_coinbases.borrow().clone(),
-            stake: self.stake.borrow().section.clone(),
+            slashing: self.found.slashing.borrow().values().map(|report| report.section.clone()).collect(),
+            wrong_coinbases: self.found.wrong_coinbases.borrow().clone(),
+            stake: self.found.stake.borrow().section.clone(),
             next_duties: Some(next_duties),
             last_duties,
             publishers: Vec::new(),
-            native_publishers: self.balances.borrow().native_publishers(log, chain.as_ref()),
+            native_publishers: self.found.balances.borrow().native_publishers(log, chain.as_ref()),
             released: self.released(),
             halted: view.halted.clone(),
             frozen: view.frozen.iter().map(frozen).collect(),
