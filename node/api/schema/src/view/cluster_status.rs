@@ -52,9 +52,7 @@ pub struct ClusterStatus {
     /// The answer to whether a duty that is due now would be signed.
     pub signing: SigningAbility,
     /// The number of further hosts that may fail, or `null` if this replica has halted.
-    #[serde(default)]
     pub spare_hosts: Option<usize>,
-    #[serde(default)]
     pub rules: RulesSection,
     pub replica: ReplicaSection,
     /// The leader known to this replica, or `null` during an election.
@@ -66,13 +64,11 @@ pub struct ClusterStatus {
     pub floor: Option<Slot>,
     /// The last closed slot. No claim at or below it is granted, even for a duty that is already bound, because the cluster may
     /// have lost claims for those slots.
-    #[serde(default)]
     pub closed: Option<Slot>,
     /// The watermark. Every claim at or below this slot is refused.
     pub watermark: Option<Slot>,
     /// The rollups that the cluster serves, in the order in which they were added. Every slot elsewhere in the status belongs to
     /// the first.
-    #[serde(default)]
     pub rollups: Vec<RollupSummary>,
     /// The rollups whose recent checkpoints this replica is reading, to search them for other signers. Absent if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -96,7 +92,6 @@ pub struct ClusterStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub catch_up: Option<CatchUpSection>,
     /// The transaction pool, the world state and the latest block. It is `null` on a drop-in replica, and on one that does not read L1.
-    #[serde(default)]
     pub transactions: Option<TransactionsSection>,
     /// The status of signing for official nodes. Absent if no database or signer port is configured and no attester is bound as
     /// drop-in.
@@ -118,7 +113,6 @@ pub struct ClusterStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_duties: Option<NextDuties>,
     /// The last [`RECENT_SLOTS`] slots with a duty since this replica started, oldest first.
-    #[serde(default)]
     pub last_duties: Vec<SlotDuties>,
     /// The accounts that pay for L1 transactions, with their balances.
     pub publishers: Vec<PublisherBalance>,
@@ -138,7 +132,6 @@ pub struct ClusterStatus {
     /// The problems that need an operator's attention. The list is empty when all is well.
     pub warnings: Vec<StatusWarning>,
     /// The conditions that need attention, but leave the health as it is, because no restart of a replica has to wait for them.
-    #[serde(default)]
     pub advice: Vec<StatusWarning>,
     /// The manual's text for each code among the warnings and the advice.
     #[serde(default)]
@@ -188,7 +181,6 @@ pub struct ReplicaSection {
     /// The Unix time at which the replica started, in milliseconds.
     pub started_ms: u64,
     /// True if the replica was started without `--sequencer`. It then builds no blocks and does not know the L2 tips.
-    #[serde(default)]
     pub signs_only: bool,
 }
 
@@ -254,10 +246,8 @@ pub struct MemberStatus {
     #[serde(default)]
     pub reason: String,
     /// The oldest and the newest rules version that the member supports, or `null` if it has not reported them recently.
-    #[serde(default)]
     pub rules: Option<(u16, u16)>,
     /// The version of Ollin that the member runs, or `null` if it has not reported it recently.
-    #[serde(default)]
     pub version: Option<String>,
     /// The number of log entries by which the member is behind the leader. It is `null` unless the reporting replica is the
     /// leader.
@@ -314,7 +304,6 @@ pub struct ReleasedSlot {
     pub led_by: Vec<ReplicaId>,
     /// An indication of whether another replica had rehearsed the slot's checkpoint, so that it could finish the slot after a
     /// failover. It is `null` unless this replica started building the slot and has not restarted since.
-    #[serde(default)]
     pub protection: Option<Protection>,
 }
 

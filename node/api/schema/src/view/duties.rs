@@ -52,7 +52,6 @@ pub struct AuditPosition {
 pub struct AttesterSummary {
     pub address: Address,
     /// True if the attester is bound as drop-in, which means that official nodes perform its duties.
-    #[serde(default)]
     pub drop_in: bool,
     /// True if this replica's keystore holds the attester's key. It is `null` if the list was read offline from a data directory.
     pub key: Option<bool>,
@@ -106,9 +105,7 @@ pub struct MissedDuties {
     pub until: Option<Slot>,
     pub missed: Vec<MissedDuty>,
     /// The start of slot 0 in Unix seconds, or `null` if the replica does not know the rollup's schedule.
-    #[serde(default)]
     pub genesis_time: Option<u64>,
-    #[serde(default)]
     pub slot_duration_s: Option<u64>,
 }
 

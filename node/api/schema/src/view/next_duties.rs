@@ -58,7 +58,6 @@ pub struct SlotDuties {
     pub rollup: Option<Address>,
     pub slot: Slot,
     /// The time at which the slot began, or `null` if this replica does not know the rollup's schedule.
-    #[serde(default)]
     pub slot_starts_at: Option<u64>,
     pub has_proposal: bool,
     pub done: u64,

@@ -32,16 +32,12 @@ pub struct OfficialNodesSection {
     #[serde(default)]
     pub reaching_logins: BTreeSet<String>,
     /// The official nodes that any replica has heard, and whose login still exists.
-    #[serde(default)]
     pub liveness: Vec<KnownNode>,
     /// The attesters for which no live node may sign, or `null` if this replica cannot tell.
-    #[serde(default)]
     pub without_node: Option<AttestersWithoutNode>,
     /// The names of the official nodes that an operator has drained. *Admin only.*
-    #[serde(default)]
     pub drained: Vec<String>,
     /// The official nodes whose claims for block 0 and for votes wait for another node at this replica. *Admin only.*
-    #[serde(default)]
     pub standby: Vec<StandbyNode>,
     /// The requests that this replica refused, grouped by reason. *Admin only.*
     pub refusals: Vec<OfficialRefusal>,
@@ -51,7 +47,6 @@ pub struct OfficialNodesSection {
     /// signing log.
     pub looks_for_foreign: bool,
     /// The same list as the `advice` of the whole status.
-    #[serde(default)]
     pub advice: Vec<StatusWarning>,
 }
 
@@ -89,16 +84,12 @@ pub struct KnownNode {
     /// The interval of the statement that the node sends even without duties.
     pub period_s: u64,
     /// The rollups on which the node runs. A node that has named none yet counts for all.
-    #[serde(default)]
     pub rollups: Vec<Address>,
     /// The number of the node's peers, if its companion reports them.
-    #[serde(default)]
     pub peers: Option<u32>,
     /// The reason why the node cannot work although it is alive, with the remedy.
-    #[serde(default)]
     pub problem: Option<String>,
     /// The machine-readable code of that reason: `not_answering`, `behind_l1`, `stuck_state` or `no_peers`.
-    #[serde(default)]
     pub problem_code: Option<String>,
 }
 
@@ -109,7 +100,6 @@ pub struct AttestersWithoutNode {
     /// The number of those that are on a current or a next committee.
     pub on_committee: usize,
     /// The rollups that lack a node for some of them, although that attester has a node on another rollup.
-    #[serde(default)]
     pub rollups: Vec<Address>,
     /// Their addresses. *Admin only.*
     pub attesters: Vec<Address>,
