@@ -38,9 +38,10 @@ pub struct ForeignSignature {
 /// The place where a signature from outside this cluster was observed.
 ///
 /// The position of a variant is part of the log's and the snapshot's format: append, never reorder.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, derive_more::Display)]
 pub enum Sighting {
     /// The signature was in a checkpoint on L1.
+    #[display("L1 block {block}, transaction {transaction}")]
     L1 {
         /// The L1 block that contained the transaction at the time it was read.
         block: L1BlockNumber,
@@ -48,6 +49,7 @@ pub enum Sighting {
         transaction: B256,
     },
     /// The signature was in a message on the p2p network. The log accepts this variant from rules version 3 onwards.
+    #[display("heard by gossip")]
     Gossip,
 }
 
@@ -55,14 +57,5 @@ impl ForeignSignature {
     /// Returns the same evidence for the guard of another rollup, where its time falls into `slot`.
     pub const fn in_slot(self, slot: Slot) -> Self {
         Self { duty: Duty { slot, ..self.duty }, ..self }
-    }
-}
-
-impl std::fmt::Display for Sighting {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::L1 { block, transaction } => write!(f, "L1 block {block}, transaction {transaction}"),
-            Self::Gossip => f.write_str("heard by gossip"),
-        }
     }
 }

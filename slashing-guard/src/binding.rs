@@ -1,7 +1,6 @@
 //! The chain, rollup and attesters that a cluster signs for, and the phases of the cluster's setup.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
 use alloy_primitives::Address;
 use serde::{Deserialize, Serialize};
@@ -19,8 +18,9 @@ pub struct Binding {
 /// is added, because the two modes could build different valid payloads for the same duty (safety rule R26).
 ///
 /// The position of a variant is part of the log's and the snapshot's format: append, never reorder.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, derive_more::Display)]
 #[serde(rename_all = "snake_case")]
+#[display(rename_all = "kebab-case")]
 pub enum Usage {
     /// Ollin's own sequencer and validator build the payloads that the attester signs.
     #[default]
@@ -31,7 +31,8 @@ pub enum Usage {
 
 /// The stage that a cluster's setup has reached. Setup consists of the commands `Bind`, at most one `Import`, and `Open`, in this
 /// order.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, derive_more::Display)]
+#[display(rename_all = "snake_case")]
 pub enum SetupPhase {
     /// No chain, rollup or attesters are set yet.
     #[default]
@@ -49,25 +50,5 @@ impl Binding {
     pub fn native(chain_id: u64, rollup: Address, attesters: impl IntoIterator<Item = Address>) -> Self {
         let attesters = attesters.into_iter().map(|attester| (attester, Usage::Native)).collect();
         Self { chain_id, rollup, attesters }
-    }
-}
-
-impl fmt::Display for Usage {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Native => "native",
-            Self::DropIn => "drop-in",
-        })
-    }
-}
-
-impl fmt::Display for SetupPhase {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Unbound => "unbound",
-            Self::Bound => "bound",
-            Self::Imported => "imported",
-            Self::Open => "open",
-        })
     }
 }

@@ -1,7 +1,5 @@
 //! The [`Duty`] type, which identifies a message that an attester may sign at most once.
 
-use std::fmt;
-
 use alloy_primitives::Address;
 use ollin_units::DutyKind;
 use ollin_units::{BlockIndex, Slot};
@@ -10,7 +8,8 @@ use serde::{Deserialize, Serialize};
 /// The identity of a message that an attester may sign at most once on the cluster's rollup.
 ///
 /// Duties are ordered by slot first. In a sorted map, the duties of a slot are therefore adjacent and the oldest form a prefix.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, derive_more::Display)]
+#[display("{kind} of {attester} in slot {slot}")]
 pub struct Duty {
     pub slot: Slot,
     /// The kind of message that is signed, such as a block proposal or an attestation.
@@ -24,11 +23,5 @@ impl Duty {
     /// attester has.
     pub(crate) fn first_of(slot: Slot) -> Self {
         Self { slot, kind: DutyKind::BlockProposal { index: BlockIndex::new(0) }, attester: Address::ZERO }
-    }
-}
-
-impl fmt::Display for Duty {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} of {} in slot {}", self.kind, self.attester, self.slot)
     }
 }

@@ -5,7 +5,6 @@
 //! Source: npm @aztec/validator-client 4.1.2, `src/key_store/ha_key_store.ts`; aztec-node v6.0.0-nightly.20260822,
 //! `stdlib/src/p2p/signature_utils.ts`, `ethereum/src/contracts/slashing_proposer.ts`.
 
-use std::fmt;
 use std::str::FromStr;
 
 use alloy_primitives::{Address, B256, U256, keccak256};
@@ -18,13 +17,15 @@ use crate::units::SigningRoot;
 
 /// A group of official node releases that use the same signing formats. The order of the variants is part of the signing log's
 /// format. Append new variants, and never reorder them.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, derive_more::Display)]
 pub enum Family {
     /// Official releases 4.1.2 and later within major version 4.
     #[serde(rename = "4.x")]
+    #[display("4.x")]
     V4,
     /// Official releases of major versions 5 and 6.
     #[serde(rename = "5/6")]
+    #[display("5/6")]
     V5,
 }
 
@@ -200,15 +201,6 @@ impl Family {
             Self::V4 => "TallySlashingProposer",
             Self::V5 => "SlashingProposer",
         }
-    }
-}
-
-impl fmt::Display for Family {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::V4 => "4.x",
-            Self::V5 => "5/6",
-        })
     }
 }
 

@@ -4,8 +4,9 @@ use ollin_protocol::units::ReplicaId;
 use serde::{Deserialize, Serialize};
 
 /// The kind of a member, which determines whether it holds keys.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, derive_more::Display)]
 #[serde(rename_all = "snake_case")]
+#[display(rename_all = "snake_case")]
 pub enum MemberKind {
     /// A full replica holds keys and performs duties when it leads.
     #[default]
@@ -13,15 +14,6 @@ pub enum MemberKind {
     /// A witness votes and stores the log. It holds no keys, grants nothing, and hands leadership over as soon as it is elected
     /// (safety rule R11).
     Witness,
-}
-
-impl std::fmt::Display for MemberKind {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(match self {
-            Self::Full => "full",
-            Self::Witness => "witness",
-        })
-    }
 }
 
 /// A cluster member, with the data needed to reach and authenticate it. These fields are part of the log's stored format.

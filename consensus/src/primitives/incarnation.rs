@@ -1,16 +1,15 @@
 //! Internal identities. A Raft id identifies a store, and an incarnation identifies one process that runs on that store.
 //! Operators use neither, and refer to a replica by its number from `cluster.json`.
 
-use std::fmt;
-
 use ollin_protocol::units::ReplicaId;
 use serde::{Deserialize, Serialize};
 
 /// The Raft node id of one store. An id is never reused, so a healed replica keeps its replica number but gets a new Raft id.
 ///
 /// It is displayed as `Raft id 57`, so that it cannot be mistaken for a replica number in a message.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, derive_more::Display)]
 #[serde(transparent)]
+#[display("Raft id {_0}")]
 pub struct RaftId(u64);
 
 /// The identity of one process under a Raft id, from the process's start to its exit (safety rule R8).
@@ -23,8 +22,9 @@ pub struct Incarnation {
 
 /// The name of a member in log and error messages. It shows the replica number, or the Raft id if no known membership lists that
 /// id.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, derive_more::Display)]
 pub(crate) enum MemberLabel {
+    #[display("replica {_0}")]
     Member(ReplicaId),
     Unlisted(RaftId),
 }
@@ -42,21 +42,6 @@ impl RaftId {
 
     pub const fn get(self) -> u64 {
         self.0
-    }
-}
-
-impl fmt::Display for RaftId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Raft id {}", self.0)
-    }
-}
-
-impl fmt::Display for MemberLabel {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Member(name) => write!(f, "replica {name}"),
-            Self::Unlisted(raft_id) => raft_id.fmt(f),
-        }
     }
 }
 

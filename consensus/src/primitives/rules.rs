@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 pub use upgrade::{UpgradeRefusal, Upgraded};
 
 /// A version of the rules that the replicated state machine applies to log entries.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, derive_more::Display)]
 #[serde(transparent)]
 pub struct RulesVersion(u16);
 
@@ -62,12 +62,6 @@ impl RulesVersion {
 impl Default for RulesVersion {
     fn default() -> Self {
         Self::FIRST
-    }
-}
-
-impl fmt::Display for RulesVersion {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
     }
 }
 

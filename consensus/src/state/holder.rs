@@ -131,7 +131,7 @@ pub enum DropInRefusal {
 }
 
 /// Text from a client that is safe to store in the log and to display. It has 1 to `MAX` bytes and no control characters.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, derive_more::Display)]
 #[serde(try_from = "String")]
 pub struct BoundedText<const MAX: usize>(String);
 
@@ -199,11 +199,5 @@ impl<const MAX: usize> TryFrom<String> for BoundedText<MAX> {
     fn try_from(text: String) -> Result<Self, BoundedTextError> {
         let fits = (1..=MAX).contains(&text.len()) && !text.contains(char::is_control);
         if fits { Ok(Self(text)) } else { Err(BoundedTextError(MAX)) }
-    }
-}
-
-impl<const MAX: usize> fmt::Display for BoundedText<MAX> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
     }
 }

@@ -11,7 +11,8 @@ use super::frame::{FrameRefusal, FrameRequest};
 use crate::membership::MemberKind;
 
 /// The class of a request between replicas, which determines whether a witness may send it. A full replica has every permission.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, derive_more::Display)]
+#[display(rename_all = "snake_case")]
 pub(crate) enum Permission {
     /// The sender may exchange status and report foreign signatures. Even a witness may report them, because the receiver
     /// verifies each signature itself.
@@ -19,20 +20,11 @@ pub(crate) enum Permission {
     /// The sender may vote, and store and replicate the log.
     Consensus,
     /// The sender may have a draft executed before claiming it, or relay an official node's claim.
+    #[display("claims")]
     Claim,
     /// The sender may create the cluster, change its members or rules version, or move its leadership.
+    #[display("orders")]
     Order,
-}
-
-impl std::fmt::Display for Permission {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(match self {
-            Self::Status => "status",
-            Self::Consensus => "consensus",
-            Self::Claim => "claims",
-            Self::Order => "orders",
-        })
-    }
 }
 
 /// Checks that a member of this kind may send `request`.

@@ -1,6 +1,5 @@
 //! Errors from exporting, parsing and importing an interchange file.
 
-use std::fmt;
 use std::str::FromStr;
 
 use alloy_primitives::Address;
@@ -10,21 +9,13 @@ use super::{FORMAT, MAX_BYTES, VERSION};
 use crate::{Duty, SetupPhase, Usage};
 
 /// A risk that blocks an import unless the operator explicitly accepts it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]
+#[display(rename_all = "snake_case")]
 pub enum ImportRisk {
     /// An attester was not released, so the exporting cluster may still be signing for it.
     Unreleased,
     /// An attester's key has signed outside of the exporting cluster.
     Frozen,
-}
-
-impl fmt::Display for ImportRisk {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Unreleased => "unreleased",
-            Self::Frozen => "frozen",
-        })
-    }
 }
 
 impl FromStr for ImportRisk {

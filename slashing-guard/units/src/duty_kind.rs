@@ -2,8 +2,6 @@
 //!
 //! Each property of a kind is an exhaustive `match` in this file, so that a new kind must state all of them.
 
-use std::fmt;
-
 use serde::{Deserialize, Serialize};
 
 use crate::BlockIndex;
@@ -14,19 +12,25 @@ use crate::BlockIndex;
 /// them.
 ///
 /// Source: npm @aztec/validator-ha-signer 4.1.2, `src/types.ts` (`DutyType`).
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, derive_more::Display)]
 pub enum DutyKind {
     /// The proposer signs one block of its checkpoint. Each block index is a separate duty.
+    #[display("block proposal {index}")]
     BlockProposal { index: BlockIndex },
     /// The proposer signs the slot's checkpoint.
+    #[display("checkpoint proposal")]
     CheckpointProposal,
     /// A committee member attests to the slot's checkpoint.
+    #[display("attestation")]
     Attestation,
     /// The proposer signs the collected attestations together with the list of their signers.
+    #[display("attestations and signers")]
     AttestationsAndSigners,
     /// The proposer votes in a governance round.
+    #[display("governance vote")]
     GovernanceVote,
     /// The proposer votes in a slashing round.
+    #[display("slashing vote")]
     SlashingVote,
 }
 
@@ -124,19 +128,6 @@ impl DutyKind {
             Self::BlockProposal { index } => index.get() == 0,
             Self::GovernanceVote | Self::SlashingVote => true,
             Self::CheckpointProposal | Self::Attestation | Self::AttestationsAndSigners => false,
-        }
-    }
-}
-
-impl fmt::Display for DutyKind {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::BlockProposal { index } => write!(f, "block proposal {index}"),
-            Self::CheckpointProposal => f.write_str("checkpoint proposal"),
-            Self::Attestation => f.write_str("attestation"),
-            Self::AttestationsAndSigners => f.write_str("attestations and signers"),
-            Self::GovernanceVote => f.write_str("governance vote"),
-            Self::SlashingVote => f.write_str("slashing vote"),
         }
     }
 }

@@ -91,7 +91,7 @@ number!(
 
 /// The 32 bytes that ECDSA signs for a duty. They are the EIP-191 hash of the official message hash, or the EIP-712 digest of a
 /// vote.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, derive_more::Display)]
 #[serde(transparent)]
 pub struct SigningRoot(B256);
 
@@ -104,12 +104,6 @@ impl SigningRoot {
 
     pub const fn get(&self) -> &B256 {
         &self.0
-    }
-}
-
-impl fmt::Display for SigningRoot {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
     }
 }
 

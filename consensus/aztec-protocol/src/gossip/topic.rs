@@ -1,7 +1,5 @@
 //! Defines the identifiers used in gossip: the network's version string, topic names and message ids.
 
-use std::fmt;
-
 use alloy_primitives::{Address, hex};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
@@ -14,7 +12,7 @@ use crate::tx::{MAX_TX_BYTES, PROTOCOL_CONTRACTS_HASH, VK_TREE_ROOT};
 /// records.
 ///
 /// Source: npm @aztec/stdlib 4.1.2, `src/versioning/versioning.ts`.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, derive_more::Display)]
 pub struct ProtocolVersion(String);
 
 /// A gossip topic. The order of the variants is part of the message format between replicas. Append new variants, and never
@@ -44,12 +42,6 @@ impl ProtocolVersion {
     /// Returns the full gossip name of `topic`, which is `/aztec/NAME/VERSION` with this network's version string.
     pub fn topic(&self, topic: GossipTopic) -> String {
         format!("/aztec/{}/{self}", topic.name())
-    }
-}
-
-impl fmt::Display for ProtocolVersion {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
     }
 }
 

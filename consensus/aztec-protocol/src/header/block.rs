@@ -1,7 +1,5 @@
 //! Defines the block header and its hash. A header is serialized as 440 bytes, and hashed as 22 field elements.
 
-use std::fmt;
-
 use alloy_primitives::Address;
 use serde::{Deserialize, Serialize};
 
@@ -36,7 +34,8 @@ pub struct BlockHeader {
 }
 
 /// Root and size of an append-only tree.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, derive_more::Display)]
+#[display("{root} of {next_available_leaf_index} leaves")]
 pub struct TreeSnapshot {
     /// The Merkle root of the tree at its full, fixed height, with all unused leaves counted as zero.
     pub root: Fr,
@@ -172,12 +171,6 @@ impl TreeSnapshot {
 
     fn read(reader: &mut ByteReader<'_>) -> Result<Self, ByteReadError> {
         Ok(Self { root: reader.field()?, next_available_leaf_index: reader.u32()? })
-    }
-}
-
-impl fmt::Display for TreeSnapshot {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} of {} leaves", self.root, self.next_available_leaf_index)
     }
 }
 

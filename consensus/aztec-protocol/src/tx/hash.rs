@@ -1,7 +1,5 @@
 //! Defines the hash that identifies a transaction.
 
-use std::fmt;
-
 use serde::{Deserialize, Serialize};
 
 use crate::field::Fr;
@@ -9,7 +7,7 @@ use crate::field::Fr;
 /// The identifier of a transaction, which is a hash of the public inputs of its proof.
 ///
 /// Source: npm @aztec/stdlib 4.1.2, `src/tx/tx_hash.ts`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, derive_more::Display)]
 #[serde(transparent)]
 pub struct TxHash(Fr);
 
@@ -22,11 +20,5 @@ impl TxHash {
     /// Returns the hash as a field element, as transaction effects and blobs store it.
     pub const fn get(&self) -> Fr {
         self.0
-    }
-}
-
-impl fmt::Display for TxHash {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
     }
 }

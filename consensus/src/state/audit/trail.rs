@@ -1,7 +1,6 @@
 //! The part of the audit trail that the replicated state keeps, which is the head of the hash chain and the latest records.
 
 use std::collections::VecDeque;
-use std::fmt;
 
 use alloy_primitives::Address;
 use ollin_guard::{Guard, GuardCommand, GuardReply};
@@ -19,7 +18,8 @@ pub const MAX_RECORDS: usize = 1_024;
 pub const MAX_DUTIES: u64 = 16_384;
 
 /// The end of an audit trail, identified by its record count and the hash of its last record.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, derive_more::Display)]
+#[display("{count} records, {}", hex::encode(hash))]
 pub struct AuditHead {
     /// The number of records so far, which is also the number of the next record.
     pub count: u64,
@@ -51,12 +51,6 @@ impl AuditHead {
     pub fn after(&self, record: &AuditRecord) -> Self {
         let hash = Sha256::new().chain_update(self.hash).chain_update(checksummed::to_bytes(record)).finalize().into();
         Self { count: self.count.saturating_add(1), hash }
-    }
-}
-
-impl fmt::Display for AuditHead {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} records, {}", self.count, hex::encode(self.hash))
     }
 }
 

@@ -8,7 +8,6 @@
 
 #![allow(clippy::disallowed_methods, reason = "a store reads its own files")]
 
-use std::fmt;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read, Write};
 use std::path::{Path, PathBuf};
@@ -28,10 +27,13 @@ const CURRENT: &str = "CURRENT";
 
 /// The name of one of an archive's files, by its kind and RocksDB's file number. Replicas exchange this type instead of text, so
 /// that no name can point outside a directory.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, derive_more::Display)]
 pub enum ArchiveFile {
+    #[display("{_0:06}.sst")]
     Table(u64),
+    #[display("{_0:06}.log")]
     WriteAheadLog(u64),
+    #[display("MANIFEST-{_0:06}")]
     Manifest(u64),
 }
 
@@ -57,16 +59,6 @@ impl ArchiveFile {
         file.write_all(format!("{self}\n").as_bytes())?;
         file.sync_all()?;
         File::open(directory)?.sync_all()
-    }
-}
-
-impl fmt::Display for ArchiveFile {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Table(number) => write!(f, "{number:06}.sst"),
-            Self::WriteAheadLog(number) => write!(f, "{number:06}.log"),
-            Self::Manifest(number) => write!(f, "MANIFEST-{number:06}"),
-        }
     }
 }
 

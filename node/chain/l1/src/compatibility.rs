@@ -1,14 +1,13 @@
 //! Checks that a rollup runs the protocol version that Ollin implements.
 
-use std::fmt;
-
 use ollin_protocol::genesis::Genesis;
 use ollin_protocol::tx::{PROTOCOL_CONTRACTS_HASH, VK_TREE_ROOT};
 
 use crate::discovery::RollupConstants;
 
 /// One property in which the rollup differs from what this release expects.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, derive_more::Display)]
+#[display("{what} is {found}, expected {expected}: {remedy}")]
 pub struct Mismatch {
     pub what: &'static str,
     /// The value of the property on L1.
@@ -16,12 +15,6 @@ pub struct Mismatch {
     pub expected: String,
     /// Advice for the operator on how to fix the mismatch.
     pub remedy: &'static str,
-}
-
-impl fmt::Display for Mismatch {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} is {}, expected {}: {}", self.what, self.found, self.expected, self.remedy)
-    }
 }
 
 /// An error for a rollup that this release does not support. It lists every mismatch.

@@ -2,8 +2,6 @@
 
 pub mod abi;
 
-use std::fmt;
-
 use alloy::eips::BlockId;
 use alloy::network::TransactionBuilder;
 use alloy::primitives::{Address, Bytes, U256};
@@ -50,8 +48,9 @@ pub struct StakingTerms {
 }
 
 /// The staking state of an attester, which mirrors the rollup contract's `Status` enum.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, derive_more::Display)]
 #[serde(rename_all = "snake_case")]
+#[display(rename_all = "snake_case")]
 pub enum StakeState {
     /// The attester has no stake, or its deposit is still waiting in the entry queue.
     None,
@@ -87,17 +86,6 @@ pub struct StakeExit {
     pub recipient: Option<Address>,
     /// The Unix time from which both the rollup and governance allow the stake to be paid out.
     pub finalizable_at: u64,
-}
-
-impl fmt::Display for StakeState {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::None => "none",
-            Self::Validating => "validating",
-            Self::Zombie => "zombie",
-            Self::Exiting => "exiting",
-        })
-    }
 }
 
 impl L1 {

@@ -9,30 +9,23 @@ use ollin_protocol::tree::{
 /// linked in key order. The other three are append-only.
 ///
 /// Source: npm @aztec/stdlib 4.1.2, `src/trees/merkle_tree_id.ts`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Display)]
 pub enum Tree {
     /// The nullifier tree has 64 leaves for each transaction.
+    #[display("nullifier")]
     Nullifier,
     /// The note hash tree has 64 leaves for each transaction.
+    #[display("note hash")]
     NoteHash,
     /// The public data tree has one leaf for each storage slot that was ever written.
+    #[display("public data")]
     PublicData,
     /// The L1-to-L2 message tree has 1024 leaves for each checkpoint.
+    #[display("L1-to-L2 message")]
     L1ToL2Message,
     /// The archive tree has the hash of each block, including the genesis block.
+    #[display("archive")]
     Archive,
-}
-
-impl std::fmt::Display for Tree {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(match self {
-            Self::Nullifier => "nullifier",
-            Self::NoteHash => "note hash",
-            Self::PublicData => "public data",
-            Self::L1ToL2Message => "L1-to-L2 message",
-            Self::Archive => "archive",
-        })
-    }
 }
 
 impl Tree {

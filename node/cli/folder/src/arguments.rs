@@ -1,7 +1,6 @@
 //! The command line of `ollin cluster init`.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::net::Ipv6Addr;
 
 use anyhow::{Result, ensure};
@@ -100,7 +99,8 @@ pub enum ClusterUse {
 }
 
 /// The address at which the other replicas reach a replica.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]
+#[display("{name}:{port}")]
 pub(crate) struct Host {
     /// A DNS name or an IP address. An IPv6 address is in brackets.
     pub(crate) name: String,
@@ -254,12 +254,6 @@ impl Host {
         let port = port.ok_or("expected HOST or HOST:PORT, with a port from 1 to 65535")?;
         let name = parse_host_name(name.trim_matches(['[', ']']))?;
         Ok(Self { name: name.parse::<Ipv6Addr>().map_or(name, |address| format!("[{address}]")), port })
-    }
-}
-
-impl fmt::Display for Host {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}:{}", self.name, self.port)
     }
 }
 

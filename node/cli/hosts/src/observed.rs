@@ -1,7 +1,6 @@
 //! The state of the hosts and of the cluster, as far as it decides the steps.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::path::{Path, PathBuf};
 
 use alloy_primitives::Address;
@@ -23,9 +22,10 @@ use crate::record::{AppliedRecord, is_keystore};
 use crate::setup::{NodeCommands, NodePresence, SettingsFileUse};
 
 /// A replica's or a node's place on a machine. One machine may have both.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, derive_more::Display)]
 #[serde(rename_all = "snake_case")]
 pub enum HostName {
+    #[display("replica {_0}")]
     Replica(u64),
     Node(String),
 }
@@ -368,14 +368,5 @@ impl HostName {
     pub(crate) fn with_ssh(description: &Description) -> impl Iterator<Item = (Self, &String)> {
         let replicas = description.hosts.iter().map(|(id, host)| (Self::Replica(*id), &host.ssh));
         replicas.chain(description.nodes.iter().filter_map(|(name, node)| Some((Self::Node(name.clone()), node.ssh.as_ref()?))))
-    }
-}
-
-impl fmt::Display for HostName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Replica(id) => write!(f, "replica {id}"),
-            Self::Node(name) => f.write_str(name),
-        }
     }
 }

@@ -66,7 +66,8 @@ impl fmt::Display for FaultListDisplay<'_> {
 }
 
 /// A location in a keystore file, given as the file's path and a JSON field path. Faults and warnings refer to it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, derive_more::Display)]
+#[display("{field} in {}", file.display())]
 pub(crate) struct FieldLocation {
     file: PathBuf,
     field: String,
@@ -101,11 +102,5 @@ impl FieldLocation {
     ) -> KeystoreFault {
         let (found, expected, remedy) = (found.into(), expected.into(), remedy.into());
         KeystoreFault { file: self.file.clone(), field: self.field.clone(), found, expected, remedy }
-    }
-}
-
-impl fmt::Display for FieldLocation {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} in {}", self.field, self.file.display())
     }
 }

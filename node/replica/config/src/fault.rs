@@ -20,7 +20,7 @@ impl fmt::Display for ConfigError {
 }
 
 /// One problem in the configuration, as a message for the operator. The message contains no secrets.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, derive_more::Display)]
 pub struct ConfigFault(String);
 
 impl ConfigFault {
@@ -32,12 +32,6 @@ impl ConfigFault {
     /// Creates a problem for an invalid value, in the form `key (origin) is value, expected rule`.
     pub(crate) fn invalid_value(key: &str, origin: &SettingOrigin, shown: &str, expected: &ExpectedValue) -> Self {
         Self::plain(format!("{key} ({origin}) is {shown}, expected {expected}"))
-    }
-}
-
-impl fmt::Display for ConfigFault {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
     }
 }
 

@@ -1,7 +1,6 @@
 //! The response of `GET /cluster/status`, which describes the cluster as one replica sees it.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
 use alloy_primitives::{Address, B256};
 use ollin_protocol::units::{DutyName, L1BlockNumber, ReplicaId, Slot};
@@ -332,17 +331,12 @@ pub struct LeaderChange {
 }
 
 /// A problem that needs an operator's attention.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, derive_more::Display)]
+#[display("{code}: {message}")]
 pub struct StatusWarning {
     pub code: WarningCode,
     /// The human-readable message. It contains no secret, and hosts or paths only if the code is [`super::MessageAudience::AdminOnly`].
     pub message: String,
-}
-
-impl fmt::Display for StatusWarning {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.code, self.message)
-    }
 }
 
 /// A frozen attester, with the signature from outside the cluster that caused the freeze. That signature was already public, so

@@ -1,12 +1,11 @@
 //! The phases of a cluster's set-up, by their names in JSON.
 
-use std::fmt;
-
 use serde::{Deserialize, Serialize};
 
 /// The set-up phase of the cluster, as the status gives it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, derive_more::Display)]
 #[serde(rename_all = "snake_case")]
+#[display(rename_all = "snake_case")]
 pub enum ClusterPhase {
     /// The cluster is not created yet, or the replica has halted without a signing log.
     Sealed,
@@ -24,19 +23,10 @@ impl Default for ClusterPhase {
     }
 }
 
-impl fmt::Display for ClusterPhase {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Sealed => "sealed",
-            Self::Open => "open",
-            Self::Other(name) => name,
-        })
-    }
-}
-
 /// The set-up phase of the signing log, as the list of duties gives it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, derive_more::Display)]
 #[serde(rename_all = "snake_case")]
+#[display(rename_all = "snake_case")]
 pub enum LogPhase {
     /// The log has no rollup and no attesters yet.
     Unbound,
@@ -48,18 +38,6 @@ pub enum LogPhase {
     /// A phase that only another release knows.
     #[serde(untagged)]
     Other(String),
-}
-
-impl fmt::Display for LogPhase {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Unbound => "unbound",
-            Self::Bound => "bound",
-            Self::Imported => "imported",
-            Self::Open => "open",
-            Self::Other(name) => name,
-        })
-    }
 }
 
 #[cfg(test)]

@@ -1,21 +1,24 @@
 //! Lists what keystores hold, so that two sets of them can be compared for a key that would be lost.
 
 use std::collections::BTreeSet;
-use std::fmt;
 
 use alloy_primitives::Address;
 use ollin_keystore::document::{Account, KeystoreTable};
 
 /// An entry in a folder of keystores.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
+#[derive(PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]
 pub(super) enum HeldKey {
     /// An account, wherever its key is.
+    #[display("the key of {_0}")]
     Listed(Address),
     /// An account whose key is in a keystore, or in a file that a keystore names.
+    #[display("the key of {_0}")]
     Secret(Address),
     /// An attester's BLS key, with its text unless it is encrypted or derived.
+    #[display("the BLS key of {_0}")]
     Bls(Address, Option<String>),
     /// The hash of a file that is no keystore, such as an encrypted key.
+    #[display("the file with SHA-256 {_0:.8}")]
     File(String),
 }
 
@@ -37,15 +40,5 @@ impl HeldKey {
             }
         }
         held
-    }
-}
-
-impl fmt::Display for HeldKey {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Listed(address) | Self::Secret(address) => write!(f, "the key of {address}"),
-            Self::Bls(address, _) => write!(f, "the BLS key of {address}"),
-            Self::File(hash) => write!(f, "the file with SHA-256 {hash:.8}"),
-        }
     }
 }

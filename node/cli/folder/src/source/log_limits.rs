@@ -1,7 +1,5 @@
 //! Limits the log files of a Compose service, on hosts whose Docker writes such files. Any other log driver stays as it is.
 
-use std::fmt;
-
 use serde::{Deserialize, Serialize};
 
 use super::SourceFolder;
@@ -12,8 +10,9 @@ pub(super) const COMPANION_LOG_LIMITS: &str = r#"{max-size: 20m, max-file: "3"}"
 const PRECEDING_LINE: &str = "    security_opt: [\"no-new-privileges:true\"]\n";
 
 /// A log driver of Docker that takes limits for its files. The others refuse to start a container with such options.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, derive_more::Display)]
 #[serde(rename_all = "kebab-case")]
+#[display(rename_all = "kebab-case")]
 pub enum FileLogDriver {
     JsonFile,
     Local,
@@ -23,15 +22,6 @@ impl FileLogDriver {
     /// Returns the driver that Docker calls `name`, if it is one of these.
     pub fn named(name: &str) -> Option<Self> {
         [Self::JsonFile, Self::Local].into_iter().find(|driver| driver.to_string() == name)
-    }
-}
-
-impl fmt::Display for FileLogDriver {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::JsonFile => "json-file",
-            Self::Local => "local",
-        })
     }
 }
 
