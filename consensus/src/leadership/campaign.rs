@@ -84,14 +84,14 @@ impl Leadership {
         let pace = &self.inner.shared.pace;
         let timers = pace.timers();
         // An election is under way, or a hand-over. Its syncs must be awaited too.
-        let election = |at: Pace| self.limit_after_exit(rounds.election_timeout(at.apply(pace.floor))) + at.excess();
+        let election = || self.limit_after_exit(rounds.election_timeout(timers)) + pace.get().excess();
         let first = match (current.ended, current.lease_end) {
             (Some(ended), _) if ended.has_exited => ended.at,
-            // Nobody leads after a hand-over has failed, so a slow spell that is over must not prolong this wait.
-            (Some(ended), _) => ended.at + election(pace.present()),
+            // Nobody leads after a failed hand-over, so that must cost no more than a silent leader, whatever the pace.
+            (Some(ended), _) => ended.at + election().min(current.lease),
             // The other followers' leases must have ended too.
             (None, Some(end)) => end + timers.election_timeout_min.min(SHORT_WAIT.max(pace.floor.election_timeout_min)),
-            (None, None) => current.since + election(pace.get()),
+            (None, None) => current.since + election(),
         };
         // Voters campaign one after another, best first, because two simultaneous candidates can split the vote.
         let (ahead, round) = self.place_in_line(current);

@@ -38,6 +38,8 @@ pub(crate) struct ElectionState {
     pub(crate) since: Instant,
     /// The early end of the lease of the replica that has this one's vote.
     pub(crate) ended: Option<EndedLease>,
+    /// The longest silence for which this replica keeps to a leader.
+    pub(crate) lease: Duration,
     /// The time at which a follower's lease runs out, or `None` if it follows no leader.
     pub(crate) lease_end: Option<Instant>,
     /// True if this replica leads, and a quorum has acknowledged it within the lease.
@@ -60,7 +62,8 @@ impl ElectionState {
         let follows = vote.committed && vote.leader_id.voted_for != shared.me.raft_id && ended.is_none();
         let silence = raft.metrics().borrow_watched().last_quorum_acked.map(|acknowledged| acknowledged.elapsed());
         let is_acknowledged = state == ServerState::Leader && silence.unwrap_or_else(|| runtime::elapsed(since)) < lease;
-        Ok(Self { vote, state, last, since, ended, lease_end: follows.then(|| since + follower_lease), is_acknowledged })
+        let lease_end = follows.then(|| since + follower_lease);
+        Ok(Self { vote, state, last, since, ended, lease: follower_lease, lease_end, is_acknowledged })
     }
 
     pub(crate) fn has_working_leader(&self) -> bool {
