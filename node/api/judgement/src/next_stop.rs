@@ -12,7 +12,9 @@ impl Facts<'_> {
     /// because the operator may have to stop that host next.
     pub fn next_stop_obstacle(self) -> Option<String> {
         let is_voter = |id: &_| self.voters().any(|voter| voter.id == *id);
-        let outage = self.outages().into_iter().find(|outage| outage.stops_signing || outage.replicas.iter().any(is_voter));
+        // The status's own diagnosis comes first, because it may rest on a look at the hosts.
+        let mut outages = self.status.diagnosis.iter().cloned().chain(self.outages());
+        let outage = outages.find(|outage| outage.stops_signing || outage.replicas.iter().any(is_voter));
         let warning = self.warning_that_holds_restarts().map(|warning| format!("this replica warns of {warning}"));
         outage.map(|outage| outage.message).or(warning).or_else(|| self.own_obstacle()).or_else(|| self.key_obstacle())
     }
@@ -92,6 +94,17 @@ mod tests {
             };
             assert!(obstacle_after(halted).unwrap().starts_with("replica 3 has halted"));
         }
+    }
+
+    #[test]
+    fn a_cause_that_only_the_hosts_show_is_named() {
+        let obstacle = obstacle_after(|status| {
+            status.members[2].reachable = Some(false);
+            let mut members = Facts::of(status).known_members();
+            members[2].condition = MemberCondition::DiskFull;
+            status.diagnosis = crate::diagnose(&members, None, crate::CommandPlace::Folder);
+        });
+        assert!(obstacle.unwrap().contains("its disk is full"));
     }
 
     #[test]

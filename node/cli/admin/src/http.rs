@@ -55,7 +55,8 @@ async fn show_status(arguments: &ClusterStatusArgs) -> anyhow::Result<ExitCode> 
         Err(error) => return Err(explain_silence(error, arguments).await),
     };
     if arguments.wait {
-        let status = restart_wait::until_next_host_may_stop(&port, Duration::from_secs(arguments.timeout.into())).await?;
+        let status =
+            restart_wait::until_next_host_may_stop(&port, arguments, Duration::from_secs(arguments.timeout.into())).await?;
         out!("{}", format_status(&status, arguments)?);
         if !arguments.json {
             outln!("\n{}", Facts::of(&status).stoppable_hosts());

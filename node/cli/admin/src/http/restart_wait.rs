@@ -7,21 +7,29 @@ use ollin_console::{errln, secret};
 use ollin_judgement::Facts;
 use ollin_schema::view::ClusterStatus;
 
-use super::{TargetPort, WATCH_INTERVAL, fetch};
+use super::{ClusterStatusArgs, TargetPort, WATCH_INTERVAL, fetch, fetch_with_diagnosis};
 
 const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Returns the first status without an obstacle, and meanwhile prints the obstacle to standard error.
-pub(super) async fn until_next_host_may_stop(port: &TargetPort, timeout: Duration) -> Result<ClusterStatus> {
+pub(super) async fn until_next_host_may_stop(
+    port: &TargetPort,
+    arguments: &ClusterStatusArgs,
+    timeout: Duration,
+) -> Result<ClusterStatus> {
     let (started, mut next_report) = (Instant::now(), Duration::ZERO);
     loop {
-        let obstacle = match fetch(port).await.map(|status| (Facts::of(&status).next_stop_obstacle(), status)) {
+        let waited = started.elapsed();
+        // A look at the hosts takes time, so it is only made for an obstacle that gets printed.
+        let is_printed = waited >= next_report.min(timeout);
+        let fetched = if is_printed { fetch_with_diagnosis(port, arguments).await } else { fetch(port).await };
+        let obstacle = match fetched.map(|status| (Facts::of(&status).next_stop_obstacle(), status)) {
             Ok((None, status)) => return Ok(status),
             Ok((Some(obstacle), _)) => obstacle,
             Err(error) => secret::hide_arguments(&format!("{error:#}")),
         };
-        ensure!(started.elapsed() < timeout, "do not stop another host. After {} s, {obstacle}", timeout.as_secs());
-        if started.elapsed() >= next_report {
+        ensure!(waited < timeout, "do not stop another host. After {} s, {obstacle}", timeout.as_secs());
+        if is_printed {
             errln!("waiting: {obstacle}");
             next_report = started.elapsed() + REPORT_INTERVAL;
         }
