@@ -1,6 +1,8 @@
 //! The ways in which a node may sign beside the cluster. A node that then starts with Ollin's settings would be a second signer.
 
 /// The way in which a node may sign without asking the cluster.
+///
+/// Its text follows the name of the node.
 #[derive(Clone, Debug, PartialEq, Eq, derive_more::Display)]
 pub enum Bypass {
     /// The node has only been observed, so it may sign in any of the other ways.
