@@ -120,6 +120,14 @@ tests:
               summary: three is not healthy. `ollin status` gives the reason.
               runbook: docs/trouble.md#a-replica-is-down
 
+  - name: a renewal, which takes the spare voter away for some minutes, raises no alert
+    interval: 1m
+    input_series:
+      - {series: 'ollin_warning{instance="one", code="no_spare"}', values: 1x9 stale}
+      - {series: 'ollin_health{instance="one"}', values: 1x9 0x5}
+    promql_expr_test:
+      - {expr: 'count_over_time(ALERTS{alertstate="firing"}[15m])', eval_time: 14m, exp_samples: []}
+
   - name: official nodes need one open replica
     interval: 1m
     input_series:

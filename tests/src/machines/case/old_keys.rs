@@ -41,7 +41,14 @@ async fn finish(site: &OperatorSite) -> Result<()> {
     site.folder.run_with_code(&command, WORK_REMAINS).await?;
     site.nodes.iter().try_for_each(HostedNode::ensure_has_no_own_keystore)?;
     site.restart_nodes().await?;
-    site.nodes[0].wait_for_signature(&attester(1)).await.map(drop)
+    site.nodes[0].wait_for_signature(&attester(1)).await?;
+
+    let misplaced = attester(2);
+    site.nodes[0].write_keystore("new.json", &old_keystore(&misplaced, 1))?;
+    for command in ["ollin cluster apply --yes", "ollin doctor"] {
+        site.folder.try_run(command).await?.ensure_mentions(&[&format!("nothing signs for {}", misplaced.address)])?;
+    }
+    site.nodes[0].machine.run(&format!("rm {OWN_KEYS}/new.json")).await.map(drop)
 }
 
 /// Lets the first node take all keys. The second has its old keystore again, as after a move of release 0.8.0.

@@ -63,7 +63,7 @@ pub(super) async fn leave(site: &mut OperatorSite) -> Result<()> {
     for part in ["", "/validators/0"] {
         keystore.pointer_mut(part).and_then(Value::as_object_mut).context("the keystore is no object")?.remove("remoteSigner");
     }
-    site.folder.write(&path, keystore)?;
+    site.folder.write(&path, &keystore)?;
     site.folder.apply("").await?;
     let dry_run = site.folder.run_with_code(&format!("{MIGRATE} --dry-run"), 0).await?;
     ensure!(!dry_run.text.contains(&url), "a key stays at the signer");
@@ -72,6 +72,10 @@ pub(super) async fn leave(site: &mut OperatorSite) -> Result<()> {
     drop((proxy, signer));
 
     ensure!(loaded.publishers() == [publisher.address].into(), "the node has another publisher");
+    // The node would not start with an account at the signer that is off now.
+    keystore["slasher"] = json!({ "address": Address::repeat_byte(5), "remoteSignerUrl": url });
+    site.folder.write(&path, &keystore)?;
+    site.folder.apply_fails("").await?.ensure_mentions(&["keeps its present keystore", &url])?;
     site.nodes[0].machine.run(&format!("! grep -R -q {url} /etc/ollin-node")).await.context("the node still names the signer")?;
     site.wait_for_signatures(&encrypted).await
 }

@@ -12,6 +12,7 @@ const APPLY: &str = "ollin cluster apply --yes";
 pub(super) async fn all_tasks(site: &mut OperatorSite) -> Result<()> {
     site.while_signing(replace_access_keys(site)).await?;
     site.while_signing(renew_certificates(site)).await?;
+    site.while_signing(replace_authority(site)).await?;
     site.while_signing(read_a_failover(site)).await?;
     let fourth = site.start_machine("four.test").await?;
     let fifth = site.start_machine("five.test").await?;
@@ -65,6 +66,7 @@ async fn replace_access_keys(site: &OperatorSite) -> Result<()> {
 async fn renew_certificates(site: &OperatorSite) -> Result<()> {
     let certificate = |index: usize| site.hosts[index].read("/etc/ollin/cluster/cert.pem");
     let old = [certificate(0)?, certificate(1)?, certificate(2)?];
+    let started = site.folder.run("date -u +%FT%TZ").await?.text;
     site.folder.run("ollin cluster certificates --renew all").await?;
     site.folder.is_refused("ollin cluster apply", "unconfirmed").await?;
 
@@ -82,6 +84,28 @@ async fn renew_certificates(site: &OperatorSite) -> Result<()> {
         );
     }
     ensure!(voters(site).await? == [1, 2, 3], "a replica has not joined again");
+    let logs = site.folder.try_run_quietly(&format!("ollin cluster logs --since {}", started.trim())).await?;
+    logs.ensure_mentions(&["is no member any more"])?;
+    let errors = Vec::from_iter(logs.text.lines().filter(|line| line.contains(" ERROR ")));
+    ensure!(errors.is_empty(), "the renewal has logged {errors:?}");
+    site.wait_for_replicas().await
+}
+
+/// Replaces the authority while the folder cannot reach one node, whose companion therefore refuses the first new certificate.
+async fn replace_authority(site: &OperatorSite) -> Result<()> {
+    let certificates = || Result::<Vec<_>>::from_iter(site.hosts.iter().map(|host| host.read("/etc/ollin/cluster/cert.pem")));
+    let (old, description) = (certificates()?, site.folder.read("cluster.toml")?);
+    let count_renewed = || certificates().map(|now| now.iter().zip(&old).filter(|(now, old)| now != old).count());
+    site.folder.remove("nodes.node-2.ssh")?;
+    site.folder.run("ollin cluster certificates --out certificates --new-authority").await?;
+    site.folder.apply("").await?;
+    site.folder.run("ollin cluster certificates --renew all").await?;
+    site.folder.apply_fails("--timeout 20").await?.ensure_mentions(&["reaches the other replicas, and no longer this one"])?;
+    ensure!(count_renewed()? == 1, "{} replicas have a certificate that a node refuses", count_renewed()?);
+
+    site.folder.write("cluster.toml", description)?;
+    site.folder.apply("").await?.ensure_success()?;
+    ensure!(count_renewed()? == 3, "the renewal is not finished");
     site.wait_for_replicas().await
 }
 
