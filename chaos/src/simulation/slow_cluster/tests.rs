@@ -26,9 +26,35 @@ fn a_slow_cluster_signs_at_the_stated_limits() {
     }
 }
 
+/// Plays `plan` for 15 s after the judging has begun. Returns the last leader, and the number of elections since the first one.
+fn last_leader(mut plan: SimulationPlan) -> (HostId, u64) {
+    plan.slow_cluster = plan.slow_cluster.map(|slow| SlowCluster { until: slow.judged_from + Duration::from_secs(15), ..slow });
+    let run = run_plan(0, &plan);
+    assert_eq!(run.findings, []);
+    let leaders = Vec::from_iter(run.story.events.iter().filter_map(|told| {
+        let SimulationEvent::Role { host, role, .. } = told.event else { return None };
+        Some((host, role.active_term()?.get()))
+    }));
+    let (last, term) = leaders[leaders.len() - 1];
+    (last, term - leaders[0].1)
+}
+
 #[test]
-fn five_voters_of_which_two_are_distant_replace_a_killed_leader_in_time() {
-    assert_eq!(run_plan(0, &with_five_voters(plan(SimulatedMode::DropIn, Links, LeaderKilled))).findings, []);
+fn distant_voters_let_a_near_one_replace_a_killed_leader_without_a_split_vote() {
+    let mut plan = with_five_voters(plan(SimulatedMode::DropIn, Links, LeaderKilled));
+    // The distant voters have the lowest numbers, which would put them first in line.
+    for ((_, fault), host) in plan.faults.iter_mut().zip([2, 3]) {
+        *fault = Links.fault(HostId(host), Duration::from_millis(550));
+    }
+    assert_eq!(last_leader(plan), (HostId(4), 1));
+}
+
+#[test]
+fn five_voters_with_slow_disks_await_the_successor_of_a_hand_over() {
+    let mut plan = with_five_voters(plan(SimulatedMode::DropIn, Disks, Steady));
+    let before_judging = plan.slow_cluster.unwrap().judged_from - Duration::from_secs(2);
+    plan.faults.push((before_judging, SimulatedFault::Transfer { to: HostId(5) }));
+    assert_eq!(last_leader(plan), (HostId(5), 1));
 }
 
 /// Runs the faults, each at its second, in a drop-in cluster whose round trips take a second from just after its creation. A key is

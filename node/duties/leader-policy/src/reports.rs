@@ -209,7 +209,9 @@ impl HealthReports {
     /// Gives the signing log a ranking of the voters by their current fitness classes. The ranking uses no local settings, so
     /// that all replicas should compute the same order.
     fn order_voters(&self) {
-        let mut reports = vec![(self.log.replica(), self.own())];
+        // A distant replica must rank itself as the others do, or it would campaign together with the first of them.
+        let is_too_far = !self.log.is_quorum(&self.network().members_near(self.log.replica()));
+        let mut reports = vec![(self.log.replica(), HealthReport { is_too_far, ..self.own() })];
         let max_age = self.log.pace().extend(MemberView::SILENCE_TIMEOUT);
         let fresh = |peer: MemberHealth| Some((peer.id, peer.report.filter(|(_, age)| *age < max_age)?.0));
         reports.extend(self.peers().into_iter().filter_map(fresh));
