@@ -162,7 +162,7 @@ impl AdmissionPoller {
                 // replica, which is no reason to halt.
                 _ if self.enlistment.is_done() => return,
                 AdmissionDecision::Fresh => {}
-                AdmissionDecision::Refused(refusal) => self.halt.halt(refusal.to_string()),
+                AdmissionDecision::Refused(refusal) => refusal.halt(&self.halt),
                 AdmissionDecision::Join { id } => {
                     tracing::info!(raft_id = id.get(), "this replica was added: it restarts to take its new Raft id");
                     self.admitted.send_replace(true);

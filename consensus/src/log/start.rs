@@ -147,13 +147,13 @@ async fn identify(config: ConsensusConfig, verified: VerifiedParts) -> Result<Id
         halt.halt(retired.to_string());
     }
     if let Some(refusal) = &admitted.refusal {
-        halt.halt(refusal.to_string());
+        refusal.halt(&halt);
     }
     refuse_second_process(&config, &client, &shared).await?;
     if !halt.is_halted()
         && let Some(refusal) = enlist(&database, &client, &admitted, config.rules).await?
     {
-        halt.halt(refusal.to_string());
+        refusal.halt(&halt);
     }
     // The anchor is used only now, because until the check for a second process it might have belonged to a running one. A
     // halted process leaves the anchor unchanged: if the wrong store is here by mistake, the right store still needs it.

@@ -22,10 +22,10 @@ impl HaltSwitch {
         }
     }
 
-    /// Halts the replica because an operator has removed it, which is no error.
-    pub(crate) fn halt_as_removed(&self, reason: &str) {
+    /// Halts the replica because an operator has removed it or has yet to add it, which is no error.
+    pub(crate) fn halt_as_no_member(&self, reason: &str) {
         if self.set(reason) {
-            tracing::info!(reason, "this replica is no member any more, and grants nothing from here on");
+            tracing::info!(reason, "this replica is no member, and grants nothing");
         }
     }
 

@@ -122,6 +122,14 @@ pub enum AdmissionRefusal {
     Taken { replica: ReplicaId, id: RaftId },
 }
 
+impl AdmissionRefusal {
+    pub(crate) fn halt(&self, halt: &HaltSwitch) {
+        // A renewal and an extension start the replica before they add it.
+        let awaits_addition = matches!(self, Self::Stranger { .. } | Self::Retired { .. });
+        if awaits_addition { halt.halt_as_no_member(&self.to_string()) } else { halt.halt(self.to_string()) }
+    }
+}
+
 impl CertificateReport {
     /// Builds the report on whether the certificate with this `fingerprint` belongs to a member. The applied state suffices for
     /// this, because a Raft id is reserved in the log before its member is added.

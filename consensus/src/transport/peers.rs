@@ -141,7 +141,7 @@ impl TransportState {
             },
         );
         let add = if later.is_some() { "" } else { ", then `ollin cluster add` on a member" };
-        self.halt.halt_as_removed(&format!(
+        self.halt.halt_as_no_member(&format!(
             "{what}, stop it and discard this store: `ollin cluster discard` here{add}, then start it"
         ));
     }

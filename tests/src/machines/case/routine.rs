@@ -85,7 +85,7 @@ async fn renew_certificates(site: &OperatorSite) -> Result<()> {
     }
     ensure!(voters(site).await? == [1, 2, 3], "a replica has not joined again");
     let logs = site.folder.try_run_quietly(&format!("ollin cluster logs --since {}", started.trim())).await?;
-    logs.ensure_mentions(&["is no member any more"])?;
+    logs.ensure_mentions(&["this replica is no member"])?;
     let errors = Vec::from_iter(logs.text.lines().filter(|line| line.contains(" ERROR ")));
     ensure!(errors.is_empty(), "the renewal has logged {errors:?}");
     site.wait_for_replicas().await
