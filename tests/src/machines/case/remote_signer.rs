@@ -73,9 +73,12 @@ pub(super) async fn leave(site: &mut OperatorSite) -> Result<()> {
 
     ensure!(loaded.publishers() == [publisher.address].into(), "the node has another publisher");
     // The node would not start with an account at the signer that is off now.
-    keystore["slasher"] = json!({ "address": Address::repeat_byte(5), "remoteSignerUrl": url });
-    site.folder.write(&path, &keystore)?;
+    let mut with_slasher = keystore.clone();
+    with_slasher["slasher"] = json!({ "address": Address::repeat_byte(5), "remoteSignerUrl": url });
+    site.folder.write(&path, with_slasher)?;
     site.folder.apply_fails("").await?.ensure_mentions(&["keeps its present keystore", &url])?;
+    site.folder.write(&path, keystore)?;
+    site.folder.apply("").await?;
     site.nodes[0].machine.run(&format!("! grep -R -q {url} /etc/ollin-node")).await.context("the node still names the signer")?;
     site.wait_for_signatures(&encrypted).await
 }
