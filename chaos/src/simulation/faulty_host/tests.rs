@@ -102,6 +102,9 @@ fn a_leader_with_a_long_round_trip_keeps_working_or_is_replaced() {
             assert_eq!(play_faults(faulty, vec![delay(1, ms)]).findings, [], "{ms} ms, {faulty:?}");
         }
     }
+    // In this seed, a native leader signs all the time, but needs more than a slot for each, and so skips one in ten.
+    let lasting = SimulationOptions { lasting: true, ..SimulationOptions::default() };
+    assert_eq!(crate::simulation::run(13_200_185, lasting).findings, []);
 }
 
 #[test]

@@ -72,8 +72,8 @@ fn held_up_claims(story: &SimulationTrace) -> Vec<Range<Duration>> {
     waits.collect()
 }
 
-/// Returns the slots without a checkpoint on L1. While a host that is only slowed down still leads, one signature in a slot is
-/// enough. A simulated slot lasts a second, which is less than the claims of a distant leader take in all.
+/// Returns the slots without a checkpoint on L1. While a host that is only slowed down still leads, one signature for a slot or
+/// during it is enough. A simulated slot lasts a second, which is less than the claims of a distant leader take in all.
 fn missed_slots(story: &SimulationTrace, faulty: FaultyHost) -> Vec<Range<Duration>> {
     let slows_down =
         story.faults().any(|(_, fault)| matches!(fault, SimulatedFault::Slow { .. } | SimulatedFault::Recurring { .. }));
@@ -81,7 +81,9 @@ fn missed_slots(story: &SimulationTrace, faulty: FaultyHost) -> Vec<Range<Durati
     for told in &story.events {
         match &told.event {
             SimulationEvent::Landed { slots } => done.extend(slots),
-            SimulationEvent::Signed { host, duty, .. } if slows_down && *host == faulty.host => done.extend([duty.slot]),
+            SimulationEvent::Signed { host, duty, .. } if slows_down && *host == faulty.host => {
+                done.extend([duty.slot, slot_at(told.at)])
+            }
             _ => {}
         }
     }
