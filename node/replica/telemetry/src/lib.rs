@@ -30,7 +30,7 @@ use log_queue::LogQueue;
 /// warnings come ten or more times a second, and the status shows the same problem. A request to a stopped Raft is no
 /// error either, because a planned halt stops it too.
 const OPENRAFT_FILTER: &str = "openraft=warn,openraft::core::heartbeat=error,openraft::replication=error,\
-    openraft::engine::handler::replication_handler=error,openraft::raft::raft_inner=off";
+    openraft::engine::handler::replication_handler=error,openraft::raft=off,openraft::raft_state=warn";
 /// The default log filters of noisy libraries, used unless the operator's filter names the library. The p2p libraries warn about
 /// every bad packet, so anyone could otherwise flood the log.
 const QUIET_UNLESS_NAMED: [(&str, &str); 4] =
