@@ -64,7 +64,8 @@ pub fn conclude(status: &mut ClusterStatus, own: ReplicaFacts) -> SigningOpinion
     };
     status.signing = SigningAbility { can_sign: reason.is_none(), reason };
     Judgement::of(status).write_to(status);
-    SigningOpinion { obstacle, is_sure, lost_keys: own.lost_keys }
+    // A halt says nothing about the cluster, so no other replica may take it for its own reason.
+    SigningOpinion { obstacle, is_sure: is_sure && status.halted.is_none(), lost_keys: own.lost_keys }
 }
 
 /// Returns the warning about a cluster that has too few voters to lose one, unless it was created with a single member.
@@ -207,6 +208,13 @@ mod tests {
 
     fn told_of_nodes(count: usize) -> ReplicaFacts {
         told(lacking_nodes(Some(count)), ReplicaFacts::default())
+    }
+
+    #[test]
+    fn the_halt_of_another_replica_is_not_given_as_the_reason() {
+        let halted = ClusterStatus { halted: Some("its store is empty".to_owned()), ..well() };
+        let facts = ReplicaFacts { has_just_started: true, ..told(halted, ReplicaFacts::default()) };
+        assert!(reasons(lacking_nodes(Some(1)), facts).contains("1 attester has no live node"));
     }
 
     #[test]
