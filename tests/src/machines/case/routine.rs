@@ -12,7 +12,7 @@ const APPLY: &str = "ollin cluster apply --yes";
 pub(super) async fn all_tasks(site: &mut OperatorSite) -> Result<()> {
     site.while_signing(replace_access_keys(site)).await?;
     site.while_signing(renew_certificates(site)).await?;
-    site.while_signing(replace_authority(site)).await?;
+    replace_authority(site).await?;
     site.while_signing(read_a_failover(site)).await?;
     let fourth = site.start_machine("four.test").await?;
     let fifth = site.start_machine("five.test").await?;
@@ -96,17 +96,24 @@ async fn replace_authority(site: &OperatorSite) -> Result<()> {
     let certificates = || Result::<Vec<_>>::from_iter(site.hosts.iter().map(|host| host.read("/etc/ollin/cluster/cert.pem")));
     let (old, description) = (certificates()?, site.folder.read("cluster.toml")?);
     let count_renewed = || certificates().map(|now| now.iter().zip(&old).filter(|(now, old)| now != old).count());
+    let restart = async |index: usize| {
+        site.nodes[index].machine.run("systemctl restart ollin-companion").await?;
+        site.nodes[index].restart().await
+    };
     site.folder.remove("nodes.node-2.ssh")?;
     site.folder.run("ollin cluster certificates --out certificates --new-authority").await?;
     site.folder.apply("").await?;
+    restart(0).await?;
     site.folder.run("ollin cluster certificates --renew all").await?;
     site.folder.apply_fails("--timeout 20").await?.ensure_mentions(&["reaches the other replicas, and no longer this one"])?;
     ensure!(count_renewed()? == 1, "{} replicas have a certificate that a node refuses", count_renewed()?);
 
     site.folder.write("cluster.toml", description)?;
+    site.folder.try_run(&format!("{APPLY} --timeout 5")).await?.ensure_mentions(&["node-2: update companion/ca.pem"])?;
+    restart(1).await?;
     site.folder.apply("").await?.ensure_success()?;
     ensure!(count_renewed()? == 3, "the renewal is not finished");
-    site.wait_for_replicas().await
+    site.wait_for_signatures(&site.attester).await
 }
 
 /// Follows all logs while the leader hands over, and finds that in the merged log afterwards.
