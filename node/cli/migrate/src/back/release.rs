@@ -128,8 +128,10 @@ mod tests {
     use super::*;
 
     fn last_of_first_two(states: [(Option<u64>, u64); 3]) -> Option<u64> {
-        let state =
-            |(byte, (released, floor))| json!({"address": Address::repeat_byte(byte), "released": released, "floor": floor});
+        let state = |(byte, (released, floor))| {
+            let address = Address::repeat_byte(byte);
+            json!({"address": address, "released": released, "floor": floor, "drop_in": true})
+        };
         let states: Vec<AttesterSummary> = serde_json::from_value((1..).zip(states).map(state).collect()).unwrap();
         last_slot(&states, &[1, 2].map(Address::repeat_byte).into()).map(Slot::get)
     }
