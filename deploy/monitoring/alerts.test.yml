@@ -125,6 +125,8 @@ tests:
     input_series:
       - {series: 'ollin_warning{instance="one", code="no_spare"}', values: 1x9 stale}
       - {series: 'ollin_health{instance="one"}', values: 1x9 0x5}
+      - {series: 'up{job="ollin", instance="one"}', values: 1x14}
+      - {series: 'ollin_quorum{job="ollin", instance="one"}', values: 1x14}
     promql_expr_test:
       - {expr: 'count_over_time(ALERTS{alertstate="firing"}[15m])', eval_time: 14m, exp_samples: []}
 
